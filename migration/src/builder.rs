@@ -141,6 +141,7 @@ impl MigrationBuilder {
         if !options.relay_endpoints.is_empty() && channel.is_none() {
             return Err(SetupError::NoChannel);
         }
+
         let controllers = voters.ok_or(SetupError::NoVoters)?;
         let (broker_ids, assigned_replicas): (Box<dyn BrokerIds>, Arc<dyn AssignedReplicas>) = match brokers {
             BrokerView::Unknown => return Err(SetupError::BrokersUnknown),
@@ -148,6 +149,7 @@ impl MigrationBuilder {
             BrokerView::Absent => (Box::new(NoBrokers::default()), Arc::new(NoBrokers::default())),
             BrokerView::Watched(alive, assigned) => (alive, assigned),
         };
+
         let ports = MigrationPorts {
             log,
             store,

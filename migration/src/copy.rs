@@ -65,6 +65,7 @@ pub(crate) async fn copy(
         loaded,
         progress,
     };
+
     let begin = BeginTransactionRecord { name: Some(TRANSACTION_NAME.to_owned()), ..Default::default() };
     sink.append(vec![VersionedRecord::new(begin, 0)], TransactionPart::Begin).await?;
     let position = zookeeper.load(&mut sink).await?;
@@ -106,10 +107,11 @@ struct DiscardingSink;
 impl RecordSink for DiscardingSink {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
         let mut scratch = Vec::new();
-        records.iter().try_for_each(|record| {
+        for record in &records {
             scratch.clear();
-            record.encode(&mut scratch).map_err(unwritable(record.record.name()))
-        })
+            record.encode(&mut scratch).map_err(unwritable(record.record.name()))?;
+        }
+        Ok(())
     }
 }
 

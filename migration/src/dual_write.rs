@@ -278,6 +278,7 @@ impl DualWriter {
             self.serve_settings_turn(turn).await?;
             return Ok(ControlFlow::Continue(()));
         }
+
         let is_free = |name: &String| self.deleted_topics.check_name(name, &self.log.image()).is_ok();
         if self.postponed_topics.extract_if(.., is_free).count() > 0 {
             self.import_broker_writes(true).await?;
@@ -288,13 +289,15 @@ impl DualWriter {
             self.import_broker_writes(false).await?;
             return Ok(ControlFlow::Continue(()));
         }
+
         if self.submit_next_records().await? {
             self.acknowledge_ready_answers().await?;
             // The task that polls this future has other inputs too, and must get to them however much the log has.
             tokio::task::yield_now().await;
             return Ok(ControlFlow::Continue(()));
         }
-        let at = self.loader.replayed_end();
+
+        let replayed_end = self.loader.replayed_end();
         if self.in_flight.is_empty() && !self.progress.borrow().confirmed {
             // With nothing to write there will be no acknowledgement, so check the claim explicitly.
             self.drain_and_confirm().await?;
@@ -307,7 +310,7 @@ impl DualWriter {
             Some(request) = requests.recv() => return self.serve(request).await,
             Some(turn) = turns.recv() => self.serve_settings_turn(turn).await?,
             () = wait_for_foreign_write(&mut *self.writer) => self.import_broker_writes(false).await?,
-            grown = self.log.wait_for_commit(at) => drop(grown?),
+            grown = self.log.wait_for_commit(replayed_end) => drop(grown?),
             () = tokio::time::sleep(CONFIRM_EVERY), if self.in_flight.is_empty() => self.drain_and_confirm().await?,
         }
         Ok(ControlFlow::Continue(()))
@@ -347,7 +350,9 @@ impl DualWriter {
             let failed = changed.as_ref().err().filter(|error| error.kind() != ErrorKind::Invalid);
             let failed = failed.map(|error| Error::unknown(error.kind(), error.to_string()));
             let _ = answer.send(changed);
-            failed.map_or(Ok(()), Err)?;
+            if let Some(error) = failed {
+                return Err(error);
+            }
         }
         Ok(())
     }
@@ -366,7 +371,9 @@ impl DualWriter {
     async fn submit_next_records(&mut self) -> Result<bool> {
         let mut batches = self.log.read(self.loader.replayed_end(), RECORDS_PER_BATCH).await?;
         let ours = batches.iter().position(|batch| batch.epoch > self.epoch).unwrap_or(batches.len());
-        if let (0, Some(newer)) = (ours, batches.first()) {
+        if ours == 0
+            && let Some(newer) = batches.first()
+        {
             return Err(newer_leader_error(newer.epoch, self.epoch));
         }
         batches.truncate(ours);
@@ -443,6 +450,7 @@ impl DualWriter {
             if !blockers.is_empty() {
                 return Ok(Err(blockers));
             }
+
             // Before the record, because no controller writes to ZooKeeper after it. Brokers have taken ids just above the log's
             // range, which has no end from now on, so the log jumps above them.
             let reserved = self.writer.reserve_producer_ids(None).await?.map(ReservedRange::to_record);
@@ -451,13 +459,12 @@ impl DualWriter {
             // A transaction, so that no broker reads the copy together with what Kafka's controllers remove later:
             // see `isolate_credentials` and `MetadataImage::topic_removal`.
             let record = VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0);
-            let unlisted = self.before.cluster().unlist_controllers().map(|it| VersionedRecord::new(it, 0));
+            let unlisted =
+                self.before.cluster().unlist_controllers().map(|unlisting| VersionedRecord::new(unlisting, 0));
             let records = in_transaction("Finalization", unlisted.chain(reserved).chain([record]).collect());
-            match self
-                .log
-                .append(AppendRequest { epoch, expected: Some(expected), txn: TransactionPart::None, records })
-                .await
-            {
+
+            let append = AppendRequest { epoch, expected: Some(expected), txn: TransactionPart::None, records };
+            match self.log.append(append).await {
                 Ok(end) => return Ok(Ok(end)),
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == WriteOutcome::NotApplied => {
                     self.log.wait_for_commit(expected).await?;
@@ -499,7 +506,8 @@ impl DualWriter {
         for records in shared_settings::split_into_appends(lacking) {
             let fitting = |image: &MetadataImage| {
                 let mut fitting = shared_settings::select_appendable(&records, image, &self.postponed_topics);
-                self.deleted_topics.raise_leader_epochs(fitting.iter_mut().map(|it| &mut it.record), image);
+                self.deleted_topics
+                    .raise_leader_epochs(fitting.iter_mut().map(|versioned| &mut versioned.record), image);
                 fitting
             };
             appended |= append_at_the_end(&*self.log, self.epoch, fitting).await?.is_some();
@@ -523,11 +531,13 @@ impl DualWriter {
             self.catch_up().await?;
         }
         self.check_first_configs().await?;
+
         let mut delta = MetadataDelta::new(&self.before);
         if delta.replay_all(&records).is_err() {
             return Ok(None);
         }
         let after = delta.apply(self.before.position(), self.before.timestamp());
+
         // Records that don't fit into a log must not be written into ZooKeeper.
         let appends = AppendChunker::split_into_appends(records)?;
         if let Some(settings) = self.writer.shared_settings() {
@@ -540,6 +550,7 @@ impl DualWriter {
         if appends.is_empty() {
             return Ok(Some(self.before.position()));
         }
+
         let mut end = None;
         for records in appends {
             // The log may refuse some of them only because their topic was deleted in the meantime.
@@ -594,7 +605,8 @@ impl DualWriter {
                 merged.extend(self.cut());
             }
             replay(&mut self.loader, &batch)?;
-            self.records.extend(batch.records.iter().filter(|it| !is_transaction_record(&it.record)).cloned());
+            self.records
+                .extend(batch.records.iter().filter(|versioned| !is_transaction_record(&versioned.record)).cloned());
             let cut_here = match self.batch_end {
                 Some(end) => batch.end_offset >= end,
                 None => index + 1 == count || self.records.len() >= RECORDS_PER_BATCH,
@@ -757,5 +769,8 @@ pub(crate) async fn rebuild_image_at(log: &dyn MetadataLog, position: Position) 
             replay(&mut loader, batch)?;
         }
     }
-    Ok((!loader.in_transaction() && loader.image().position() == position).then(|| loader.image().clone()))
+    if loader.in_transaction() || loader.image().position() != position {
+        return Ok(None);
+    }
+    Ok(Some(loader.image().clone()))
 }

@@ -165,7 +165,10 @@ pub(crate) async fn run_finalization_check(
 ) -> Option<FinalizationOutcome> {
     let blockers: Vec<_> =
         check?.find_objections(options).await.into_iter().map(FinalizationBlocker::Objection).collect();
-    (!blockers.is_empty()).then_some(FinalizationOutcome::Refused(blockers))
+    if blockers.is_empty() {
+        return None;
+    }
+    Some(FinalizationOutcome::Refused(blockers))
 }
 
 /// The guards that need no look at ZooKeeper. `present` are the brokers in `/brokers/ids`, if known. `peers` are given
@@ -199,35 +202,45 @@ fn add_remaining_brokers(
             *replicas.entry(*id).or_default() += 1;
         }
     }
-    let registered = |id: &NodeId| image.cluster().broker(*id);
+
     blockers.extend(present.keys().copied().map(FinalizationBlocker::AliveInZooKeeper));
-    let in_zookeeper_mode =
-        image.cluster().brokers().filter(|(id, broker)| broker.is_migrating_zk_broker && !present.contains_key(id));
-    blockers.extend(
-        in_zookeeper_mode
-            .map(|(id, broker)| FinalizationBlocker::RegisteredInZooKeeperMode { id, fenced: broker.fenced }),
-    );
-    // There is no list of all brokers, so the replica assignments serve as one (KIP-866, S48).
-    let absent = replicas.into_iter().filter(|(id, _)| !present.contains_key(id));
-    blockers.extend(absent.filter_map(|(id, replicas)| match registered(&id) {
-        None => Some(FinalizationBlocker::NotMigrated { id, replicas }),
-        Some(broker) => {
-            (broker.fenced && !broker.is_migrating_zk_broker).then_some(FinalizationBlocker::Fenced { id, replicas })
+    for (id, broker) in image.cluster().brokers() {
+        if broker.is_migrating_zk_broker && !present.contains_key(&id) {
+            blockers.push(FinalizationBlocker::RegisteredInZooKeeperMode { id, fenced: broker.fenced });
         }
-    }));
+    }
+
+    // There is no list of all brokers, so the replica assignments serve as one (KIP-866, S48).
+    for (id, replicas) in replicas {
+        if present.contains_key(&id) {
+            continue;
+        }
+        match image.cluster().broker(id) {
+            None => blockers.push(FinalizationBlocker::NotMigrated { id, replicas }),
+            Some(broker) if broker.fenced && !broker.is_migrating_zk_broker => {
+                blockers.push(FinalizationBlocker::Fenced { id, replicas });
+            }
+            Some(_) => {}
+        }
+    }
 }
 
 /// The guards on the content of ZooKeeper, which was compared with `image`.
 pub(crate) fn blockers_in_store(comparison: &StoreComparison, image: &MetadataImage) -> Vec<FinalizationBlocker> {
     let FamilyCounts { compared, divergent: znodes, .. } = comparison.total();
-    let first = comparison.differences.iter().take(DIFFERENCES_NAMED).map(|difference| difference.entity.clone());
-    let requests = comparison.ignored_requests.iter().take(DIFFERENCES_NAMED).cloned().collect::<Vec<_>>();
-    let blockers = [
-        (compared == 0 && !image.is_free_of_cluster_metadata()).then_some(FinalizationBlocker::NothingCompared),
-        (znodes > 0).then(|| FinalizationBlocker::Divergent { znodes, first: first.collect() }),
-        (!requests.is_empty()).then_some(FinalizationBlocker::IgnoredRequests(requests)),
-    ];
-    blockers.into_iter().flatten().collect()
+    let mut blockers = Vec::new();
+    if compared == 0 && !image.is_free_of_cluster_metadata() {
+        blockers.push(FinalizationBlocker::NothingCompared);
+    }
+    if znodes > 0 {
+        let first = comparison.differences.iter().take(DIFFERENCES_NAMED).map(|difference| difference.entity.clone());
+        blockers.push(FinalizationBlocker::Divergent { znodes, first: first.collect() });
+    }
+    if !comparison.ignored_requests.is_empty() {
+        let requests = comparison.ignored_requests.iter().take(DIFFERENCES_NAMED).cloned().collect();
+        blockers.push(FinalizationBlocker::IgnoredRequests(requests));
+    }
+    blockers
 }
 
 /// The error for a request to finalize outside dual-write.

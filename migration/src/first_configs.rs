@@ -159,18 +159,20 @@ impl FirstConfigs {
         tokio::time::sleep_until(self.due).await;
         // So that the server that answers the reads has what brokers have written until now.
         writer.barrier().await?;
+
         let Some(settings) = writer.shared_settings() else { return Ok(()) };
         let image = &self.written;
         let mut topics: Vec<_> = std::mem::take(&mut self.unchecked).into_values().collect();
         topics.retain(|name| has_configs(image, name));
+
         for _ in 0..ATTEMPTS_MAX {
             let mut empty = settings.find_empty_configs(image, topics).await?;
             // Only after the read, because what brokers learn later can't be the cause of what it has found.
-            empty.retain(|it| self.disclosure.is_withheld(&it.topic));
+            empty.retain(|config| self.disclosure.is_withheld(&config.topic));
             if empty.is_empty() {
                 break;
             }
-            topics = empty.iter().map(|it| Arc::clone(&it.topic)).collect();
+            topics = empty.iter().map(|config| Arc::clone(&config.topic)).collect();
             for topic in &topics {
                 let code = MessageCode::ConfigsRestored.about(topic);
                 tracing::warn!(%code, %topic, "a broker that tried to create it too has emptied its configs: putting them back");

@@ -159,18 +159,18 @@ impl Gate {
     pub fn update(&self, observation: GateObservation) {
         let budget = self.shared.budget;
         let now = self.shared.now();
-        let news = {
-            let mut books = self.shared.lock_counters();
+        let alarm_event = {
+            let mut counters = self.shared.lock_counters();
             let verdict = |seen| std::mem::discriminant(&admission(seen, WriteClass::Administrative, budget));
             self.shared.observation.send_if_modified(|present| {
                 // Waiting writes are woken only by changes that may affect the verdict, not by every step of the lag.
                 let before = std::mem::replace(present, observation);
                 before.phase != observation.phase || verdict(before) != verdict(observation)
             });
-            let waits = books.waiting > 0;
-            books.alarm.observe(observation, budget, waits, now)
+            let waits = counters.waiting > 0;
+            counters.alarm.observe(observation, budget, waits, now)
         };
-        match news {
+        match alarm_event {
             Some(AlarmEvent::Exceeded(lag)) => {
                 tracing::warn!(
                     "ZooKeeper is {lag} behind the metadata log, more than {budget}: administrative writes wait"
@@ -201,7 +201,7 @@ impl Gate {
         if let Some(answer) = self.answer(seen, class, Duration::ZERO) {
             return answer;
         }
-        let place = WaitTicket::take(&self.shared);
+        let ticket = WaitTicket::take(&self.shared);
         let deadline = sleep(wait_max);
         tokio::pin!(deadline);
         loop {
@@ -212,11 +212,11 @@ impl Gate {
                 () = &mut deadline => true,
             };
             let seen = *updates.borrow_and_update();
-            if let Some(answer) = self.answer(seen, class, place.waited()) {
+            if let Some(answer) = self.answer(seen, class, ticket.waited()) {
                 return answer;
             }
             if out_of_time {
-                return Err(self.timed_out(seen, class, &place));
+                return Err(self.timed_out(seen, class, &ticket));
             }
         }
     }
@@ -243,16 +243,23 @@ impl Gate {
         }
     }
 
-    fn timed_out(&self, seen: GateObservation, class: WriteClass, place: &WaitTicket<'_>) -> GateError {
+    fn timed_out(&self, seen: GateObservation, class: WriteClass, ticket: &WaitTicket<'_>) -> GateError {
         let now = self.shared.now();
-        let mut books = self.shared.lock_counters();
-        books.timed_out += 1;
-        let closed = books.alarm.closed_since().map_or(Duration::ZERO, |since| now.saturating_sub(since));
+        let mut counters = self.shared.lock_counters();
+        counters.timed_out += 1;
+        let closed = match counters.alarm.closed_since() {
+            Some(since) => now.saturating_sub(since),
+            None => Duration::ZERO,
+        };
+        let reason = match seen.lag {
+            Some(lag) => WaitReason::OverBudget(lag),
+            None => WaitReason::LagUnknown,
+        };
         GateError::TimedOut {
             class,
-            reason: seen.lag.map_or(WaitReason::LagUnknown, WaitReason::OverBudget),
+            reason,
             budget: self.shared.budget,
-            waited_ms: millis(place.waited()),
+            waited_ms: millis(ticket.waited()),
             closed_ms: millis(closed),
         }
     }
@@ -261,17 +268,17 @@ impl Gate {
     pub fn status(&self) -> GateStatus {
         let GateObservation { phase, lag } = *self.shared.observation.borrow();
         let now = self.shared.now();
-        let books = self.shared.lock_counters();
-        let present = if books.waiting > 0 { now.saturating_sub(books.waiting_since) } else { Duration::ZERO };
+        let counters = self.shared.lock_counters();
+        let present = if counters.waiting > 0 { now.saturating_sub(counters.waiting_since) } else { Duration::ZERO };
         GateStatus {
             phase,
             lag,
             budget: self.shared.budget,
-            closed_ms: books.alarm.closed_since().map(|since| millis(now.saturating_sub(since))),
-            waiting: books.waiting,
-            waited: books.waited,
-            timed_out: books.timed_out,
-            zookeeper_blocking_kraft_ms: millis(books.blocked + present),
+            closed_ms: counters.alarm.closed_since().map(|since| millis(now.saturating_sub(since))),
+            waiting: counters.waiting,
+            waited: counters.waited,
+            timed_out: counters.timed_out,
+            zookeeper_blocking_kraft_ms: millis(counters.blocked + present),
         }
     }
 
@@ -319,12 +326,12 @@ struct WaitTicket<'a> {
 impl<'a> WaitTicket<'a> {
     fn take(shared: &'a GateState) -> Self {
         let since = shared.now();
-        let mut books = shared.lock_counters();
-        if books.waiting == 0 {
-            books.waiting_since = since;
+        let mut counters = shared.lock_counters();
+        if counters.waiting == 0 {
+            counters.waiting_since = since;
         }
-        books.waiting += 1;
-        books.waited += 1;
+        counters.waiting += 1;
+        counters.waited += 1;
         Self { shared, since }
     }
 
@@ -336,11 +343,11 @@ impl<'a> WaitTicket<'a> {
 impl Drop for WaitTicket<'_> {
     fn drop(&mut self) {
         let now = self.shared.now();
-        let mut books = self.shared.lock_counters();
-        books.waiting = books.waiting.saturating_sub(1);
-        if books.waiting == 0 {
-            let lasted = now.saturating_sub(books.waiting_since);
-            books.blocked += lasted;
+        let mut counters = self.shared.lock_counters();
+        counters.waiting = counters.waiting.saturating_sub(1);
+        if counters.waiting == 0 {
+            let lasted = now.saturating_sub(counters.waiting_since);
+            counters.blocked += lasted;
         }
     }
 }

@@ -69,11 +69,12 @@ impl MetadataType {
 
 impl fmt::Display for MetadataType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let name = match self {
             Self::ZooKeeper => "ZooKeeper",
             Self::KRaft => "KRaft",
             Self::Dual => "Dual",
-        })
+        };
+        f.write_str(name)
     }
 }
 

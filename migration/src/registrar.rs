@@ -117,7 +117,9 @@ impl BrokerRegistrar {
             self.report.send_if_modified(|report| {
                 let news = report.kept_out != kept_out;
                 if news {
-                    kept_out.iter().for_each(|broker| tracing::warn!(%broker, "kept out of the log"));
+                    for broker in &kept_out {
+                        tracing::warn!(%broker, "kept out of the log");
+                    }
                 }
                 let moved = std::mem::replace(&mut report.log_end, at) != at;
                 report.kept_out = kept_out;

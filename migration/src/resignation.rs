@@ -20,11 +20,13 @@ pub(crate) fn should_resign(
     patience: Duration,
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
 ) -> bool {
-    let reaches = |(id, told): (&NodeId, &Option<ControllerAnnouncement>)| {
-        *id != own && told.as_ref().is_some_and(|told| told.migration_enabled && told.zookeeper_reachable == Some(true))
+    let reaches = |(id, announced): (&NodeId, &Option<ControllerAnnouncement>)| {
+        let Some(announced) = announced else { return false };
+        *id != own && announced.migration_enabled && announced.zookeeper_reachable == Some(true)
     };
-    let concerned = !matches!(state, ZkMigrationState::PostMigration | ZkMigrationState::None);
-    concerned && unreachable_for.is_some_and(|it| it >= patience) && voters.iter().any(reaches)
+    let needs_zookeeper = !matches!(state, ZkMigrationState::PostMigration | ZkMigrationState::None);
+    let has_waited_enough = unreachable_for.is_some_and(|duration| duration >= patience);
+    needs_zookeeper && has_waited_enough && voters.iter().any(reaches)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::log::{AppendChunker, isolate_credentials};
 use metadata_core::placement::{ReplicaPlacer, start_index};
-use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, VersionedRecord};
+use metadata_core::record::{ConfigRecord, MetadataRecord, PartitionRecord, TopicRecord, VersionedRecord};
 
 use crate::copy::is_transaction_record;
 
@@ -30,7 +30,9 @@ pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<Versi
         }
     }
     let rest = gathered.take();
-    appends.extend(Some(rest).filter(|rest| !rest.is_empty()));
+    if !rest.is_empty() {
+        appends.push(rest);
+    }
     appends.into_iter().map(isolate_credentials).collect()
 }
 
@@ -71,13 +73,13 @@ pub(crate) fn deletes_topic_created_in(records: &[VersionedRecord], before: &[Ve
         MetadataRecord::RemoveTopic(removed) => Some(removed.topic_id),
         _ => None,
     });
-    let mut removed = removed.peekable();
-    removed.peek().is_some() && {
-        let removed: BTreeSet<TopicId> = removed.collect();
-        before
-            .iter()
-            .any(|record| matches!(&record.record, MetadataRecord::Topic(made) if removed.contains(&made.topic_id)))
+    let removed: BTreeSet<TopicId> = removed.collect();
+    if removed.is_empty() {
+        return false;
     }
+    before
+        .iter()
+        .any(|record| matches!(&record.record, MetadataRecord::Topic(made) if removed.contains(&made.topic_id)))
 }
 
 /// The part of `written` that can be appended to a log that is at `image`, without the `postponed` topics.
@@ -86,51 +88,59 @@ pub(crate) fn select_appendable(
     image: &MetadataImage,
     postponed: &BTreeSet<String>,
 ) -> Vec<VersionedRecord> {
-    let mut delta = MetadataDelta::new(image);
-    let mut fitting = Vec::new();
     let is_known = |topic: &TopicRecord| image.topics().id(&topic.name).is_some() || postponed.contains(&topic.name);
-    let topics = |known: bool| {
-        let topics = written.iter().filter_map(|record| match &record.record {
-            MetadataRecord::Topic(topic) if is_known(topic) == known => Some(topic),
-            _ => None,
-        });
-        topics.collect::<Vec<_>>()
-    };
-    let new = topics(false);
-    let refused = topics(true);
+    let mut new_topics = Vec::new();
+    let mut refused_topics = Vec::new();
+    for versioned in written {
+        match &versioned.record {
+            MetadataRecord::Topic(topic) if is_known(topic) => refused_topics.push(topic),
+            MetadataRecord::Topic(topic) => new_topics.push(topic),
+            _ => {}
+        }
+    }
     let placer = ReplicaPlacer::from_image(image);
     let misplaced = misplaced_topics(written, image);
-    for written in written {
-        let record = match &written.record {
-            record if is_transaction_record(record) => {
-                fitting.push(written.clone());
-                continue;
-            }
+
+    let mut delta = MetadataDelta::new(image);
+    let mut fitting = Vec::new();
+    for versioned in written {
+        if is_transaction_record(&versioned.record) {
+            fitting.push(versioned.clone());
+            continue;
+        }
+        let record = match &versioned.record {
             MetadataRecord::Topic(topic) if is_known(topic) => continue,
+            MetadataRecord::Partition(partition) if !is_new_partition(partition, image, &new_topics) => continue,
             MetadataRecord::Partition(partition) => {
-                // If a topic has more partitions than fit into one append, the log already has the first of them.
-                let is_more_of_it = image.topics().name(partition.topic_id).is_some()
-                    && image.topics().partition(partition.topic_id, partition.partition_id).is_none();
-                if !is_more_of_it && new.iter().all(|topic| topic.topic_id != partition.topic_id) {
-                    continue;
-                }
-                place_partition(partition, image, misplaced.contains(&partition.topic_id).then_some(&placer)).into()
+                let placer = misplaced.contains(&partition.topic_id).then_some(&placer);
+                place_partition(partition, image, placer).into()
             }
-            MetadataRecord::Config(config)
-                if ConfigResourceType::from_code(config.resource_type) == ConfigResourceType::Topic
-                    && (delta.image().topics().id(&config.resource_name).is_none()
-                        || refused.iter().any(|topic| topic.name == config.resource_name)) =>
-            {
-                continue;
-            }
+            MetadataRecord::Config(config) if is_orphaned_config(config, &delta, &refused_topics) => continue,
             record => record.clone(),
         };
         match delta.replay(&record) {
-            Ok(()) => fitting.push(VersionedRecord { record, version: written.version }),
+            Ok(()) => fitting.push(VersionedRecord { record, version: versioned.version }),
             Err(error) => tracing::info!(%error, "a setting in ZooKeeper is out of date"),
         }
     }
     fitting
+}
+
+/// Whether the partition belongs to one of the `new_topics`, or to a topic of `image` that lacks it.
+fn is_new_partition(partition: &PartitionRecord, image: &MetadataImage, new_topics: &[&TopicRecord]) -> bool {
+    // If a topic has more partitions than fit into one append, the log already has the first of them.
+    let continues_topic = image.topics().name(partition.topic_id).is_some()
+        && image.topics().partition(partition.topic_id, partition.partition_id).is_none();
+    continues_topic || new_topics.iter().any(|topic| topic.topic_id == partition.topic_id)
+}
+
+/// Whether this is the config of a topic that does not exist after `delta`, or that was refused.
+fn is_orphaned_config(config: &ConfigRecord, delta: &MetadataDelta, refused_topics: &[&TopicRecord]) -> bool {
+    if ConfigResourceType::from_code(config.resource_type) != ConfigResourceType::Topic {
+        return false;
+    }
+    let name = &config.resource_name;
+    delta.image().topics().id(name).is_none() || refused_topics.iter().any(|topic| topic.name == *name)
 }
 
 /// The topics with a replica on a node that is no broker. A broker that creates a topic takes the controller for another
@@ -138,7 +148,7 @@ pub(crate) fn select_appendable(
 fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTreeSet<TopicId> {
     let is_no_broker = |id: &NodeId| image.cluster().broker(*id).is_none();
     let topics = written.iter().filter_map(|record| match &record.record {
-        MetadataRecord::Partition(it) if it.replicas.iter().any(is_no_broker) => Some(it.topic_id),
+        MetadataRecord::Partition(partition) if partition.replicas.iter().any(is_no_broker) => Some(partition.topic_id),
         _ => None,
     });
     topics.collect()
@@ -148,11 +158,13 @@ fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTree
 /// topic, because replacing single replicas would leave leaders uneven, and replicas in the same rack. No broker has a
 /// replica yet, so all live ones are in sync.
 fn place_partition(made: &PartitionRecord, image: &MetadataImage, placer: Option<&ReplicaPlacer>) -> PartitionRecord {
-    let live = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown);
-    let replicas = placer.map_or_else(
-        || made.replicas.clone(),
-        |placer| placer.place_best_effort(made.partition_id, start_index(made.topic_id), made.replicas.len()),
-    );
+    let live = |id: &NodeId| {
+        image.cluster().broker(*id).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
+    };
+    let replicas = match placer {
+        Some(placer) => placer.place_best_effort(made.partition_id, start_index(made.topic_id), made.replicas.len()),
+        None => made.replicas.clone(),
+    };
     let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
     PartitionRecord {
         leader: in_sync.first().copied().unwrap_or(NodeId::NONE),

@@ -88,7 +88,10 @@ impl WaitReasons {
     /// The given reasons; `None` if there are none.
     pub fn of(reasons: impl IntoIterator<Item = String>) -> Option<Self> {
         let reasons: Vec<_> = reasons.into_iter().collect();
-        (!reasons.is_empty()).then_some(Self { reasons, awaits_takeover: false })
+        if reasons.is_empty() {
+            return None;
+        }
+        Some(Self { reasons, awaits_takeover: false })
     }
 
     /// A reason that the order to take over would end.
@@ -173,9 +176,11 @@ impl MigrationStatus {
     /// doing, even while it can't write. `None` while ZooKeeper's position is unknown, as on every follower, because
     /// the leader keeps writing.
     pub fn lag_records(&self) -> Option<i64> {
-        let behind = |position: Position| (self.log_end.end_offset.0 - position.end_offset.0).max(0);
-        let knows = self.leadership.is_some() && self.log_state == ZkMigrationState::Migration;
-        self.store_position.filter(|_| knows).map(behind)
+        if self.leadership.is_none() || self.log_state != ZkMigrationState::Migration {
+            return None;
+        }
+        let position = self.store_position?;
+        Some((self.log_end.end_offset.0 - position.end_offset.0).max(0))
     }
 }
 

@@ -86,7 +86,7 @@ impl CopyCheck {
             return Ok(None);
         }
         let mut difference = format!("the store differs from the copy in {} of its entities", total.divergent);
-        let names: Vec<_> = comparison.differences.iter().map(|it| it.entity.as_str()).collect();
+        let names: Vec<_> = comparison.differences.iter().map(|differing| differing.entity.as_str()).collect();
         if !names.is_empty() {
             difference = format!("{difference} ({})", PrintableText(names.join(", ")));
         }

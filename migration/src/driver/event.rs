@@ -21,7 +21,11 @@ pub(crate) struct DriverAnswer {
 impl DriverAnswer {
     /// An event for the present leadership.
     pub(crate) fn leadership(now: Option<KraftLeadership>) -> Self {
-        Self { epoch: None, event: now.map_or(DriverEvent::LeadershipLost, DriverEvent::LeadershipGained) }
+        let event = match now {
+            Some(leadership) => DriverEvent::LeadershipGained(leadership),
+            None => DriverEvent::LeadershipLost,
+        };
+        Self { epoch: None, event }
     }
 }
 

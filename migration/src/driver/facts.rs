@@ -141,19 +141,22 @@ impl PeerSummary {
     ) -> Self {
         // An empty list of voters proves nothing, although Kafka takes it for agreement.
         let enabled = |flag| {
-            let mut others = voters.iter().filter(|(id, _)| **id != expected.id).map(|(_, told)| told);
-            !voters.is_empty() && others.all(|told| told.as_ref().is_some_and(|told| told.migration_enabled == flag))
+            let mut others = voters.iter().filter(|(id, _)| **id != expected.id).map(|(_, announced)| announced);
+            !voters.is_empty()
+                && others
+                    .all(|announced| announced.as_ref().is_some_and(|announced| announced.migration_enabled == flag))
         };
         let mut out_of_reach = false;
         let disagreeing: Vec<String> = if own {
             use UnreadyControllerReason::{NoVoter, NotAnnounced, ZooKeeperOutOfReach};
             let mut unready = unready_controllers(voters, expected);
-            unready.retain(|it| it.id != expected.id || it.reason == NoVoter);
-            out_of_reach = unready.iter().all(|it| matches!(it.reason, NotAnnounced | ZooKeeperOutOfReach));
+            unready.retain(|controller| controller.id != expected.id || controller.reason == NoVoter);
+            out_of_reach =
+                unready.iter().all(|controller| matches!(controller.reason, NotAnnounced | ZooKeeperOutOfReach));
             unready.iter().map(ToString::to_string).collect()
         } else {
             let others = voters.iter().filter(|(id, _)| **id != expected.id);
-            others.filter_map(|(id, told)| disagreement_about_leaving(*id, told.as_ref())).collect()
+            others.filter_map(|(id, announced)| disagreement_about_leaving(*id, announced.as_ref())).collect()
         };
         let flags = match own {
             true if disagreeing.is_empty() => PeerFlags::Everywhere,
@@ -170,9 +173,10 @@ impl PeerSummary {
 fn disagreement_about_leaving(id: NodeId, announcement: Option<&ControllerAnnouncement>) -> Option<String> {
     match announcement {
         None => Some(format!("controller {id} has not announced whether it has zookeeper.metadata.migration.enable")),
-        Some(told) => {
-            told.migration_enabled.then(|| format!("controller {id} has zookeeper.metadata.migration.enable"))
+        Some(announced) if announced.migration_enabled => {
+            Some(format!("controller {id} has zookeeper.metadata.migration.enable"))
         }
+        Some(_) => None,
     }
 }
 
@@ -274,7 +278,9 @@ mod tests {
         ];
         for (records, finding) in table {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            records.iter().for_each(|record| delta.replay(record).unwrap());
+            for record in records.iter() {
+                delta.replay(record).unwrap();
+            }
             assert_eq!(LogFinding::of(delta.image()), finding, "{records:?}");
         }
     }

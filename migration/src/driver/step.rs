@@ -178,8 +178,8 @@ impl MigrationDriver {
             }
             DriverEvent::FlagsDiffer(warnings) => {
                 let agreed = warnings.is_empty();
-                self.decision =
-                    Some(if agreed { DriverDecision::DualWrite } else { DriverDecision::DualWriteDisagreed });
+                let decision = if agreed { DriverDecision::DualWrite } else { DriverDecision::DualWriteDisagreed };
+                self.decision = Some(decision);
                 self.warnings = warnings;
             }
             DriverEvent::FlagsGone => self.announce_finalization(),

@@ -162,21 +162,22 @@ pub(crate) const TRANSITIONS: &[StateTransition] = &[
 /// The row for an event in a state, if there is one. A row for the state itself takes precedence over a row for any
 /// state.
 pub(crate) fn transition(state: DriverState, event: EventKind) -> Option<&'static StateTransition> {
-    let fits = |wanted: Option<DriverState>| TRANSITIONS.iter().find(move |t| t.state == wanted && t.event == event);
+    let fits =
+        |wanted: Option<DriverState>| TRANSITIONS.iter().find(move |row| row.state == wanted && row.event == event);
     fits(Some(state)).or_else(|| fits(None))
 }
 
 /// The table as `docs/design/driver.md` prints it.
 pub fn as_markdown() -> String {
     let mut text = String::from("| state | event | next state | orders |\n| --- | --- | --- | --- |\n");
-    for t in TRANSITIONS {
-        let state = t.state.map_or("any", DriverState::name);
-        let next = t.next.map_or("same", DriverState::name);
-        let event = match t.event {
+    for row in TRANSITIONS {
+        let state = row.state.map_or("any", DriverState::name);
+        let next = row.next.map_or("same", DriverState::name);
+        let event = match row.event {
             EventKind::Decided(decision) => format!("decided {decision}"),
             other => format!("{other:?}"),
         };
-        let effects = t.effects.iter().map(|effect| format!("{effect:?}")).collect::<Vec<_>>().join(", ");
+        let effects = row.effects.iter().map(|effect| format!("{effect:?}")).collect::<Vec<_>>().join(", ");
         text.push_str(&format!("| {state} | {event} | {next} | {effects} |\n"));
     }
     text

@@ -408,8 +408,8 @@ const SURVEYED: [EventKind; 18] = [
 fn orders_that_answer_are_answered_wherever_they_are_given() {
     // In each state that orders something, some answer leads on, and a temporary failure is handled.
     for row in TRANSITIONS {
-        let states = row.next.map_or_else(|| row.state.into_iter().collect::<Vec<_>>(), |next| vec![next]);
-        for state in states {
+        let resulting_state = row.next.or(row.state);
+        if let Some(state) = resulting_state {
             for effect in row.effects {
                 let answers: &[EventKind] = match effect {
                     DriverEffect::Survey => &SURVEYED,

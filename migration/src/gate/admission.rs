@@ -231,7 +231,7 @@ impl GateRefusal {
 
 impl fmt::Display for GateRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let text = match self {
             Self::NotBootstrapped => "the metadata log is not initialized yet; try again",
             Self::Frozen => {
                 "ZooKeeper's metadata is not copied yet, and its controller can still change it; retry after the copy"
@@ -239,7 +239,8 @@ impl fmt::Display for GateRefusal {
             Self::MetadataVersionFixed => {
                 "metadata.version can't change while a migration is under way; finalize the migration first"
             }
-        })
+        };
+        f.write_str(text)
     }
 }
 

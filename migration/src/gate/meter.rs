@@ -111,11 +111,15 @@ impl LagAlarm {
         let lag = seen.lag.unwrap_or_default();
         closed.worst = StoreLag { records: closed.worst.records.max(lag.records), ms: closed.worst.ms.max(lag.ms) };
         let lasted = now.saturating_sub(closed.since);
-        let news = match reason {
+        let event = match reason {
             WaitReason::OverBudget(lag) => AlarmEvent::Exceeded(lag),
             WaitReason::LagUnknown if waits && millis(lasted) > budget.lag_ms_max => AlarmEvent::LagUnknown(lasted),
             WaitReason::LagUnknown => return None,
         };
-        (!std::mem::replace(&mut closed.raised, true)).then_some(news)
+        if closed.raised {
+            return None;
+        }
+        closed.raised = true;
+        Some(event)
     }
 }

@@ -122,6 +122,11 @@ fn find_last_epoch(image: &MetadataImage, topic: TopicId) -> Option<LeaderEpoch>
     image.topics().partitions(topic).map(|(_, partition)| partition.leader_epoch).max()
 }
 
+/// The registered brokers in ZooKeeper mode, fenced or not.
+fn list_zookeeper_mode_brokers(image: &MetadataImage) -> impl Iterator<Item = NodeId> {
+    image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker).map(|(id, _)| id)
+}
+
 impl DeletionState {
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
@@ -137,38 +142,50 @@ impl DeletionState {
             self.newest = None;
             return;
         }
+
         // A broker that has been down since the takeover is not registered, so `note_gap` has not seen it.
         let is_new = |id: &NodeId| self.has_gap && before.cluster().broker(*id).is_none();
-        let in_zookeeper_mode = image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
-        for id in in_zookeeper_mode.filter(is_new).collect::<Vec<_>>() {
+        for id in list_zookeeper_mode_brokers(image).filter(is_new).collect::<Vec<_>>() {
             self.strays.suspect(id, image.position().end_offset, true);
         }
+
+        self.record_deletions(&before, image);
+        if self.by_name.len() > NAMES_MAX {
+            self.forget_older_half();
+        }
+        if let Some(until) = unsent_until
+            && unsent_until > self.unsent_until
+        {
+            let deletions = self.by_name.values().map(|deletion| deletion.end_offset);
+            if let Some(last) = deletions.filter(|end| *end <= until && Some(*end) > self.unsent_until).max() {
+                self.suspect_brokers_behind(last, false);
+            }
+            self.unsent_until = unsent_until;
+        }
+    }
+
+    /// Remembers the topics that `before` has and `image` lacks.
+    fn record_deletions(&mut self, before: &MetadataImage, image: &MetadataImage) {
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
             let replicas =
                 before.topics().partitions(*id).flat_map(|(_, partition)| partition.replicas.iter().copied());
             let deletion = TopicDeletion {
                 end_offset: image.position().end_offset,
-                last_epoch: find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0)),
+                last_epoch: find_last_epoch(before, *id).unwrap_or(LeaderEpoch(0)),
                 replicas: replicas.collect(),
             };
             self.newest = Some(deletion.end_offset);
             self.by_name.insert(Arc::clone(name), deletion);
         }
-        if self.by_name.len() > NAMES_MAX {
-            let mut ends: Vec<_> = self.by_name.values().map(|it| it.end_offset).collect();
-            let median = *ends.select_nth_unstable(NAMES_MAX / 2).1;
-            self.by_name.retain(|_, it| it.end_offset >= median);
-            self.has_gap = true;
-            self.suspect_brokers_behind(median, true);
-        }
-        if let Some(until) = unsent_until.filter(|_| unsent_until > self.unsent_until) {
-            let deletions = self.by_name.values().map(|it| it.end_offset);
-            if let Some(last) = deletions.filter(|end| *end <= until && Some(*end) > self.unsent_until).max() {
-                self.suspect_brokers_behind(last, false);
-            }
-            self.unsent_until = unsent_until;
-        }
+    }
+
+    fn forget_older_half(&mut self) {
+        let mut ends: Vec<_> = self.by_name.values().map(|deletion| deletion.end_offset).collect();
+        let median = *ends.select_nth_unstable(NAMES_MAX / 2).1;
+        self.by_name.retain(|_, deletion| deletion.end_offset >= median);
+        self.has_gap = true;
+        self.suspect_brokers_behind(median, true);
     }
 
     fn suspect_brokers_behind(&mut self, end_offset: Offset, has_unknown_topics: bool) {
@@ -204,8 +221,7 @@ impl DeletionState {
 
     /// The brokers in ZooKeeper mode that have not answered up to `end_offset`.
     fn list_brokers_behind(&self, end_offset: Offset) -> impl Iterator<Item = NodeId> {
-        let brokers = self.last_image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
-        brokers.filter(move |id| !self.has_answered(*id, end_offset))
+        list_zookeeper_mode_brokers(&self.last_image).filter(move |id| !self.has_answered(*id, end_offset))
     }
 
     /// The topic of that name that `last_image` still has, although it has left `image`.
@@ -246,15 +262,15 @@ impl DeletedTopics {
     /// Takes the next image of the log. It must get every image that brokers are sent, before they are. Deletions up to
     /// `unsent_until` (exclusive) will not be sent to brokers again.
     pub(super) fn follow(&self, image: &MetadataImage, unsent_until: Option<Offset>) {
-        self.0.send_modify(|it| it.follow(image, unsent_until));
+        self.0.send_modify(|state| state.follow(image, unsent_until));
     }
 
     /// Deletions before `image` may be unknown. Must be called before that image is followed.
     pub(super) fn note_gap(&self, image: &MetadataImage) {
-        self.0.send_modify(|it| {
-            it.has_gap = true;
-            for (id, _) in image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker) {
-                it.strays.suspect(id, image.position().end_offset, true);
+        self.0.send_modify(|state| {
+            state.has_gap = true;
+            for id in list_zookeeper_mode_brokers(image) {
+                state.strays.suspect(id, image.position().end_offset, true);
             }
         });
     }
@@ -268,7 +284,7 @@ impl DeletedTopics {
         let mut due = Vec::new();
         let has_news = |state: &DeletionState| {
             due = state.list_suspects(listener);
-            due.iter().any(|it| !asked.contains(it))
+            due.iter().any(|suspect| !asked.contains(suspect))
         };
         _ = self.0.subscribe().wait_for(has_news).await;
         due
@@ -276,7 +292,7 @@ impl DeletedTopics {
 
     /// Takes the topics that a broker of [`Self::wait_for_suspects`] has, or why it has not listed them.
     pub(super) fn note_topics(&self, suspect: (NodeId, Offset), topics: Result<BTreeSet<String>, ListingError>) {
-        self.0.send_if_modified(|it| it.strays.note_answer(suspect, topics, &it.last_image));
+        self.0.send_if_modified(|state| state.strays.note_answer(suspect, topics, &state.last_image));
     }
 
     /// Whether this broker may have missed a deletion that this controller will not send it.
@@ -301,12 +317,13 @@ impl DeletedTopics {
     /// Whether a running broker has yet to answer some deletion, known or not.
     pub(crate) fn awaits_answers(&self) -> bool {
         let deletions = self.0.borrow();
-        let mut behind = deletions.newest.into_iter().flat_map(|newest| deletions.list_brokers_behind(newest));
-        behind.any(|id| is_running(&deletions.last_image, id))
-            || deletions
-                .strays
-                .list_running(&deletions.last_image)
-                .any(|(id, until)| !deletions.has_answered(id, until))
+        let image = &deletions.last_image;
+        if let Some(newest) = deletions.newest
+            && deletions.list_brokers_behind(newest).any(|id| is_running(image, id))
+        {
+            return true;
+        }
+        deletions.strays.list_running(image).any(|(id, until)| !deletions.has_answered(id, until))
     }
 
     /// Whether the deletions of all leaders before `epoch` are known.
@@ -317,7 +334,7 @@ impl DeletedTopics {
     /// Returns once the deletions of all leaders before `epoch` are known. Until then no name may be taken for free.
     pub async fn wait_for_history(&self, epoch: KRaftLeaderEpoch) {
         // This value is the sender, so the channel stays open.
-        _ = self.0.subscribe().wait_for(|it| it.knows_history(epoch)).await;
+        _ = self.0.subscribe().wait_for(|state| state.knows_history(epoch)).await;
     }
 
     /// Checks that a topic of this name may be added to the log, which is at `image`.
@@ -337,12 +354,15 @@ impl DeletedTopics {
     /// The deletions up to `image` at least; `None` if this record has not followed the log that far.
     pub(crate) fn summarize(&self, image: &MetadataImage) -> Option<DeletionSummary> {
         let state = self.0.borrow();
-        (state.last_image.position().end_offset >= image.position().end_offset).then(|| state.summarize())
+        if state.last_image.position().end_offset < image.position().end_offset {
+            return None;
+        }
+        Some(state.summarize())
     }
 
     /// Returns once all of these names pass [`Self::check_name`]. That may be never, so set a timeout.
     pub async fn wait_until_free(&self, names: &[&str], image: &MetadataImage) {
-        let are_free = |it: &DeletionState| names.iter().all(|name| it.check_name(name, image).is_ok());
+        let are_free = |state: &DeletionState| names.iter().all(|name| state.check_name(name, image).is_ok());
         _ = self.0.subscribe().wait_for(are_free).await;
     }
 
@@ -360,12 +380,11 @@ impl DeletedTopics {
                 MetadataRecord::Topic(topic) => drop(new_names.insert(topic.topic_id, topic.name.as_str())),
                 MetadataRecord::Partition(partition) => {
                     let id = partition.topic_id;
-                    let Some(name) = new_names.get(&id).copied().or(image.topics().name(id).map(|it| &**it)) else {
-                        continue;
-                    };
+                    let existing_name = image.topics().name(id).map(|name| &**name);
+                    let Some(name) = new_names.get(&id).copied().or(existing_name) else { continue };
                     let just_deleted = deletions.find_just_deleted(name, image);
                     let last = just_deleted.and_then(|id| find_last_epoch(&deletions.last_image, id));
-                    if let Some(last) = last.max(deletions.by_name.get(name).map(|it| it.last_epoch)) {
+                    if let Some(last) = last.max(deletions.by_name.get(name).map(|deletion| deletion.last_epoch)) {
                         partition.leader_epoch = partition.leader_epoch.max(LeaderEpoch(last.0.saturating_add(1)));
                     }
                 }
@@ -389,7 +408,9 @@ mod tests {
 
     fn apply(image: &MetadataImage, records: &[MetadataRecord], end: i64) -> MetadataImage {
         let mut delta = MetadataDelta::new(image);
-        records.iter().for_each(|record| delta.replay(record).unwrap());
+        for record in records.iter() {
+            delta.replay(record).unwrap();
+        }
         delta.apply(Position { end_offset: Offset(end), ..Position::START }, TimestampMs(0))
     }
 

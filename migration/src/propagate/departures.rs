@@ -89,19 +89,20 @@ impl ReplicaDepartures {
 
     /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
     pub(super) fn confirm(&mut self, taken: impl Fn(NodeId) -> Option<Offset>) {
-        for (_, ReplicaDeparture { unconfirmed, removed_at_offset: by, .. }) in &mut self.partitions {
-            unconfirmed.retain(|id| taken(*id) < Some(*by));
+        for (_, ReplicaDeparture { unconfirmed, removed_at_offset, .. }) in &mut self.partitions {
+            unconfirmed.retain(|id| taken(*id) < Some(*removed_at_offset));
         }
     }
 
     fn forget_the_oldest(&mut self) {
         let too_many = self.partitions.len().saturating_sub(PARTITIONS_MAX);
-        let is_old = |(_, it): &&(_, ReplicaDeparture)| {
-            self.last_image.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS
+        let is_old = |(_, departure): &&(_, ReplicaDeparture)| {
+            self.last_image.timestamp().0.saturating_sub(departure.time.0) > KEPT_AT_LEAST_MS
         };
         let forgotten = self.partitions.iter().take(too_many).take_while(is_old).count();
-        self.forgotten_until =
-            self.partitions.drain(..forgotten).map(|(_, it)| it.removed_at_offset).max().max(self.forgotten_until);
+        let newest_forgotten =
+            self.partitions.drain(..forgotten).map(|(_, departure)| departure.removed_at_offset).max();
+        self.forgotten_until = newest_forgotten.max(self.forgotten_until);
     }
 
     /// Whether this run of a broker was already served by another controller, possibly one in ZooKeeper mode, and
@@ -123,22 +124,25 @@ impl ReplicaDepartures {
             self.partitions.clear();
             return;
         }
+
         for item in before.topics().partition_map().diff(image.topics().partition_map()) {
-            let (key, was, is) = match item {
+            let (key, old, new) = match item {
                 DiffItem::Add(..) => continue,
-                DiffItem::Update { old: (key, was), new: (_, is) } => (key, was, Some(is)),
-                DiffItem::Remove(key, was) => (key, was, None),
+                DiffItem::Update { old: (key, old), new: (_, new) } => (key, old, Some(new)),
+                DiffItem::Remove(key, old) => (key, old, None),
             };
-            let stays = |id: &NodeId| is.is_some_and(|is| is.replicas.contains(id));
-            let brokers: Vec<NodeId> = was.replicas.iter().copied().filter(|id| !stays(id)).collect();
-            if let Some(name) = before.topics().name(key.topic_id).filter(|_| !brokers.is_empty()) {
-                let name = Arc::clone(name);
-                let by = image.position().end_offset;
-                let time = image.timestamp();
-                self.partitions.push_back((
-                    *key,
-                    ReplicaDeparture { name, unconfirmed: brokers.clone(), brokers, removed_at_offset: by, time },
-                ));
+            let brokers: Vec<NodeId> = old.replicas.iter().copied().filter(|id| !has_replica_on(new, id)).collect();
+            if !brokers.is_empty()
+                && let Some(name) = before.topics().name(key.topic_id)
+            {
+                let departure = ReplicaDeparture {
+                    name: Arc::clone(name),
+                    unconfirmed: brokers.clone(),
+                    brokers,
+                    removed_at_offset: image.position().end_offset,
+                    time: image.timestamp(),
+                };
+                self.partitions.push_back((*key, departure));
             }
         }
         self.forget_the_oldest();
@@ -160,28 +164,32 @@ impl ReplicaDepartures {
         let mut stopped = BTreeMap::new();
         let mut recreated = BTreeMap::new();
         let topics = self.last_image.topics();
-        let since = baseline.map(|it| it.position().end_offset);
-        for (key, ReplicaDeparture { name, brokers, unconfirmed, .. }) in
-            self.partitions.iter().filter(|(_, it)| Some(it.removed_at_offset) > since)
-        {
-            let there = topics.partition(key.topic_id, key.partition);
+        let since = baseline.map(|image| image.position().end_offset);
+        for (key, ReplicaDeparture { name, brokers, unconfirmed, removed_at_offset, .. }) in &self.partitions {
+            if Some(*removed_at_offset) <= since {
+                continue;
+            }
+            let current = topics.partition(key.topic_id, key.partition);
+            let in_baseline = baseline.and_then(|image| image.topics().partition(key.topic_id, key.partition));
             let namesake = topics.id(name).map(|topic_id| TopicPartition { topic_id, ..*key });
             let namesake = namesake.and_then(|key| Some((key, topics.partition(key.topic_id, key.partition)?)));
-            let was = baseline.and_then(|but| but.topics().partition(key.topic_id, key.partition));
-            if namesake.is_none() && was.is_none() {
+            if namesake.is_none() && in_baseline.is_none() {
                 deleted.insert(*key, (name, brokers));
             }
-            let has = |registration: Option<&Arc<PartitionRegistration>>, id| {
-                registration.is_some_and(|registration| registration.replicas.contains(id))
-            };
-            let left = unconfirmed.iter().filter(|id| !has(there, id) && !has(was, id));
-            for id in left.filter(|id| receivers.contains_key(id)) {
-                stopped.insert((*id, *key), (name, there.map(|there| there.leader_epoch)));
-                if let Some((key, is)) = namesake.filter(|(_, is)| is.replicas.contains(id)) {
-                    recreated.insert((*id, key), (name, is));
+
+            for id in unconfirmed {
+                if has_replica_on(current, id) || has_replica_on(in_baseline, id) || !receivers.contains_key(id) {
+                    continue;
+                }
+                stopped.insert((*id, *key), (name, current.map(|registration| registration.leader_epoch)));
+                if let Some((new_key, registration)) = namesake
+                    && registration.replicas.contains(id)
+                {
+                    recreated.insert((*id, new_key), (name, registration));
                 }
             }
         }
+
         let mut changes = IncrementalUpdate::default();
         for (key, (name, replicas)) in deleted {
             let partition = key.partition;
@@ -195,14 +203,17 @@ impl ReplicaDepartures {
             let partition = StopReplicaPartition { partition: key.partition, leader_epoch };
             push_partition(changes.stopped.entry(id).or_default(), name, key.topic_id, partition);
         }
-        for ((id, key), (name, is)) in recreated {
-            let partition = key.partition;
-            let registration = Arc::clone(is);
-            let partition = LeaderAndIsrPartition { partition, registration, is_new: false };
+        for ((id, key), (name, registration)) in recreated {
+            let registration = Arc::clone(registration);
+            let partition = LeaderAndIsrPartition { partition: key.partition, registration, is_new: false };
             push_partition(changes.replicas.entry(id).or_default(), name, key.topic_id, partition);
         }
         changes
     }
+}
+
+fn has_replica_on(partition: Option<&Arc<PartitionRegistration>>, broker: &NodeId) -> bool {
+    partition.is_some_and(|registration| registration.replicas.contains(broker))
 }
 
 #[cfg(test)]
@@ -218,7 +229,9 @@ mod tests {
         let mut departures = ReplicaDepartures::default();
         let mut follow = |records: Vec<MetadataRecord>, time| {
             let mut delta = MetadataDelta::new(&departures.last_image);
-            records.iter().for_each(|record| delta.replay(record).unwrap());
+            for record in records.iter() {
+                delta.replay(record).unwrap();
+            }
             departures.follow(&delta.apply(Position::START, TimestampMs(time)));
             (departures.partitions.len(), departures.forgotten_until().is_some())
         };

@@ -45,7 +45,10 @@ fn follow_image(image: &MetadataImage, departures: &mut ReplicaDepartures, delet
 /// brokers anything meanwhile, so the difference between the images is all that matters.
 async fn is_own_step(log: &dyn MetadataLog, seen: &MetadataImage, image: &MetadataImage) -> bool {
     let epoch = image.position().epoch;
-    seen.position().epoch == epoch && log.wait_for_leadership(None).await.is_ok_and(|it| it.active && it.epoch == epoch)
+    if seen.position().epoch != epoch {
+        return false;
+    }
+    log.wait_for_leadership(None).await.is_ok_and(|leadership| leadership.active && leadership.epoch == epoch)
 }
 
 /// Follows each step of the log up to the last deletion of replicas before `image`.
@@ -63,14 +66,18 @@ async fn replay_deletions(
             deleted_topics.note_gap(image);
         }
     }
-    let is_deletion = |batch: &LogBatch| batch.records.iter().any(|it| may_remove_replicas(&it.record));
+
+    let is_deletion = |batch: &LogBatch| batch.records.iter().any(|versioned| may_remove_replicas(&versioned.record));
     let mut last_deletion = None;
     visit_batches(log, first.position().end_offset, end, |batch| {
-        last_deletion = Some(batch.end_offset).filter(|_| is_deletion(batch)).or(last_deletion);
+        if is_deletion(batch) {
+            last_deletion = Some(batch.end_offset);
+        }
         Ok(())
     })
     .await?;
     let Some(last_deletion) = last_deletion else { return Ok(()) };
+
     let mut loader = ImageLoader::new(first.clone());
     follow_image(&first, departures, deleted_topics);
     visit_batches(log, loader.replayed_end(), last_deletion, |batch| {
@@ -109,8 +116,11 @@ async fn visit_batches(
 ) -> Result<()> {
     while from < end_exclusive {
         let batches = log.read(from, RECORDS_PER_BATCH).await?;
-        batches.iter().take_while(|batch| batch.end_offset <= end_exclusive).try_for_each(&mut visit)?;
-        from = batches.last().map_or(end_exclusive, |batch| batch.end_offset);
+        for batch in batches.iter().take_while(|batch| batch.end_offset <= end_exclusive) {
+            visit(batch)?;
+        }
+        let Some(last) = batches.last() else { break };
+        from = last.end_offset;
     }
     Ok(())
 }

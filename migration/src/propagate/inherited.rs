@@ -48,17 +48,18 @@ impl InheritedProgress {
     /// Those of the log.
     pub(crate) async fn read(log: &dyn MetadataLog, taken: PropagationProgress) -> Result<Self> {
         let end = log.image().position().end_offset;
-        let mut before = Self::of(taken.brokers);
-        before.acknowledged_offsets.retain(|_, (_, taken)| end.0 - taken.0 <= RECORDS_MAX && *taken <= end);
-        let places: BTreeSet<Offset> = before.acknowledged_offsets.values().map(|(_, taken)| *taken).collect();
-        let Some(first) = places.first() else { return Ok(Self::default()) };
+        let mut inherited = Self::of(taken.brokers);
+        inherited.acknowledged_offsets.retain(|_, (_, taken)| end.0 - taken.0 <= RECORDS_MAX && *taken <= end);
+        let offsets: BTreeSet<Offset> = inherited.acknowledged_offsets.values().map(|(_, taken)| *taken).collect();
+        let Some(first) = offsets.first() else { return Ok(Self::default()) };
         let Some(below) = log.read_image_at_most(*first).await? else { return Ok(Self::default()) };
         if first.0 - below.position().end_offset.0 > RECORDS_MAX {
             return Ok(Self::default());
         }
+
         let mut loader = ImageLoader::new(below);
         if loader.replayed_end() == *first {
-            before.follow(loader.image());
+            inherited.follow(loader.image());
         }
         while loader.replayed_end() < end {
             let batches = log.read(loader.replayed_end(), RECORDS_PER_BATCH).await?;
@@ -68,12 +69,16 @@ impl InheritedProgress {
             for batch in &batches {
                 replay(&mut loader, batch)?;
                 if loader.image().position().end_offset >= *first {
-                    before.follow(loader.image());
+                    inherited.follow(loader.image());
                 }
             }
         }
-        let is_too_much = before.departures.as_ref().and_then(ReplicaDepartures::forgotten_until).is_some();
-        Ok(if is_too_much { Self::default() } else { before })
+
+        let is_too_much = inherited.departures.as_ref().and_then(ReplicaDepartures::forgotten_until).is_some();
+        if is_too_much {
+            return Ok(Self::default());
+        }
+        Ok(inherited)
     }
 }
 

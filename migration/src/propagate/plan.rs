@@ -32,9 +32,10 @@ pub(crate) fn in_zookeeper_mode<'a>(
 ) -> impl Iterator<Item = (RequestReceiver, &'a BrokerRegistration)> {
     let brokers = image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker);
     brokers.map(move |(id, broker)| {
+        let epoch = (broker.epoch.0 >= 0).then_some(broker.epoch);
         let receiver = RequestReceiver {
             id,
-            epoch: (broker.epoch.0 >= 0).then_some(broker.epoch),
+            epoch,
             mode: match watched_czxid(broker.incarnation_id) {
                 Some(_) => ControllerMode::ZooKeeper,
                 None => ControllerMode::KRaft,
@@ -112,12 +113,12 @@ impl FullUpdate {
     /// Removes the replicas that brokers are sent `later`.
     pub(super) fn without(mut self, later: &StatesByBroker<LeaderAndIsrPartition>) -> Self {
         for (id, later) in later {
-            let later = later.iter().flat_map(|topic| topic.partitions.iter().map(|it| (topic.id, it.partition)));
+            let later = later.iter().flat_map(|topic| topic.partitions.iter().map(|state| (topic.id, state.partition)));
             let later: BTreeSet<_> = later.collect();
             let topics = self.replicas.entry(*id).or_default();
-            topics
-                .iter_mut()
-                .for_each(|topic| topic.partitions.retain(|it| !later.contains(&(topic.id, it.partition))));
+            for topic in topics.iter_mut() {
+                topic.partitions.retain(|state| !later.contains(&(topic.id, state.partition)));
+            }
             topics.retain(|topic| !topic.partitions.is_empty());
         }
         self
@@ -132,9 +133,8 @@ pub(super) fn build_full_update(image: &MetadataImage, receiver_ids: &BTreeSet<N
         let Some(name) = image.topics().name(key.topic_id) else { continue };
         push_partition(&mut topics, name, key.topic_id, to_present_partition(image, key, registration));
         for id in registration.replicas.iter().filter(|id| receiver_ids.contains(id)) {
-            let is_new = false;
             let registration = Arc::clone(registration);
-            let partition = LeaderAndIsrPartition { partition: key.partition, registration, is_new };
+            let partition = LeaderAndIsrPartition { partition: key.partition, registration, is_new: false };
             push_partition(replicas.entry(*id).or_default(), name, key.topic_id, partition);
         }
     }
@@ -194,20 +194,24 @@ impl IncrementalUpdate {
         }
         // If a broker takes a replica for a new one, but its data is in a log directory that has failed, it creates an
         // empty one.
-        let replicas = self.replicas.values_mut().flatten().flat_map(|topic| &mut topic.partitions);
-        replicas.for_each(|partition| partition.is_new = false);
+        for topic in self.replicas.values_mut().flatten() {
+            for partition in &mut topic.partitions {
+                partition.is_new = false;
+            }
+        }
+
         // Replicas that replace others of the same name are stopped together with them.
-        for (id, anew) in came_and_went.replicas {
-            let told = self.replicas.entry(id).or_default();
-            for topic in anew {
-                match told.iter_mut().find(|it| it.id == topic.id) {
-                    Some(told) => {
-                        let known: BTreeSet<_> = told.partitions.iter().map(|it| it.partition).collect();
-                        told.partitions
-                            .extend(topic.partitions.into_iter().filter(|it| !known.contains(&it.partition)));
-                    }
-                    None => told.push(topic),
-                }
+        for (id, recreated) in came_and_went.replicas {
+            let planned_topics = self.replicas.entry(id).or_default();
+            for topic in recreated {
+                let Some(planned) = planned_topics.iter_mut().find(|planned| planned.id == topic.id) else {
+                    planned_topics.push(topic);
+                    continue;
+                };
+                let known: BTreeSet<_> = planned.partitions.iter().map(|state| state.partition).collect();
+                planned
+                    .partitions
+                    .extend(topic.partitions.into_iter().filter(|state| !known.contains(&state.partition)));
             }
         }
     }
@@ -271,11 +275,11 @@ impl<'a> ImageDifference<'a> {
             let key = |partition| TopicPartition { topic_id: id, partition };
             if let Some(name) = gone {
                 let partitions = before.topics().partitions(id);
-                self.removed.extend(partitions.map(|(partition, was)| (key(partition), (name, was.as_ref()))));
+                self.removed.extend(partitions.map(|(partition, old)| (key(partition), (name, old.as_ref()))));
             }
             if made {
                 let partitions = after.topics().partitions(id);
-                self.added_or_changed.extend(partitions.map(|(partition, is)| (key(partition), (None, is))));
+                self.added_or_changed.extend(partitions.map(|(partition, new)| (key(partition), (None, new))));
             }
         }
         whole
@@ -311,41 +315,45 @@ pub(super) fn build_incremental_update(
 ) -> IncrementalUpdate {
     let difference = ImageDifference::between(before, after, came_or_went);
     let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
-    let brokers = !live_brokers(before).eq(live_brokers(after))
+    let live_brokers_changed = !live_brokers(before).eq(live_brokers(after))
         || sees_deputies && deputy_by_listener(before) != deputy_by_listener(after);
-    let mut changes = IncrementalUpdate { live_brokers_changed: brokers, ..IncrementalUpdate::default() };
+    let mut changes = IncrementalUpdate { live_brokers_changed, ..IncrementalUpdate::default() };
+
     let mut stopped: BTreeMap<NodeId, StoppedReplicas<'_>> = BTreeMap::new();
     let mut stop = |id: NodeId, key, name, epoch| {
         if receivers.contains_key(&id) {
             stopped.entry(id).or_default().insert(key, (name, epoch));
         }
     };
-    for (key, (name, was)) in difference.removed {
+    for (key, (name, old)) in difference.removed {
         let partition = UpdateMetadataPartition::Deleted {
             partition: key.partition,
-            replicas: was.replicas.to_vec(),
-            offline_replicas: list_offline_replicas(after, was),
+            replicas: old.replicas.to_vec(),
+            offline_replicas: list_offline_replicas(after, old),
         };
         push_partition(&mut changes.deleted, name, key.topic_id, partition);
-        was.replicas.iter().for_each(|id| stop(*id, key, name, None));
+        for id in old.replicas.iter() {
+            stop(*id, key, name, None);
+        }
     }
-    for (key, (was, is)) in difference.added_or_changed {
+
+    for (key, (old, new)) in difference.added_or_changed {
         let Some(name) = after.topics().name(key.topic_id) else { continue };
-        push_partition(&mut changes.changed, name, key.topic_id, to_present_partition(after, key, is));
-        if was == Some(is.as_ref()) {
+        push_partition(&mut changes.changed, name, key.topic_id, to_present_partition(after, key, new));
+        if old == Some(new.as_ref()) {
             continue;
         }
-        let had = |id: &NodeId| was.is_some_and(|was| was.replicas.contains(id));
-        for id in is.replicas.iter().filter(|id| receivers.contains_key(id)) {
-            let partition = key.partition;
-            let registration = Arc::clone(is);
-            let is_new = !had(id);
-            let partition = LeaderAndIsrPartition { partition, registration, is_new };
+        for id in new.replicas.iter().filter(|id| receivers.contains_key(id)) {
+            let is_new = old.is_none_or(|old| !old.replicas.contains(id));
+            let partition = LeaderAndIsrPartition { partition: key.partition, registration: Arc::clone(new), is_new };
             push_partition(changes.replicas.entry(*id).or_default(), name, key.topic_id, partition);
         }
-        let left = was.into_iter().flat_map(|was| &was.replicas).filter(|id| !is.replicas.contains(id));
-        left.for_each(|id| stop(*id, key, name, Some(is.leader_epoch)));
+        let Some(old) = old else { continue };
+        for id in old.replicas.iter().filter(|id| !new.replicas.contains(id)) {
+            stop(*id, key, name, Some(new.leader_epoch));
+        }
     }
+
     for (id, partitions) in stopped {
         for (key, (name, leader_epoch)) in partitions {
             let partition = StopReplicaPartition { partition: key.partition, leader_epoch };

@@ -147,9 +147,9 @@ impl MetadataPropagator {
     /// ZooKeeper was claimed again, or for another leadership: with the next image every broker is sent everything.
     pub fn note_claim(&mut self, controller: ActingController) {
         self.controller = controller;
-        for (_, standing) in self.brokers.values_mut() {
-            if !matches!(standing, ReceiverState::Closing) {
-                *standing = ReceiverState::Pending { before: None };
+        for (_, state) in self.brokers.values_mut() {
+            if !matches!(state, ReceiverState::Closing) {
+                *state = ReceiverState::Pending { before: None };
             }
         }
     }
@@ -165,7 +165,7 @@ impl MetadataPropagator {
             }
             match self.brokers.get_mut(id) {
                 Some((_, ReceiverState::Closing)) | None => {}
-                Some((_, standing)) => *standing = ReceiverState::Pending { before: None },
+                Some((_, state)) => *state = ReceiverState::Pending { before: None },
             }
         }
     }
@@ -174,18 +174,18 @@ impl MetadataPropagator {
     /// for all.
     fn group_by_sent_image(&self, now: &BTreeMap<NodeId, RequestReceiver>) -> Vec<ReceiverGroup> {
         let mut groups: BTreeMap<(Offset, bool), ReceiverGroup> = BTreeMap::new();
-        for now in now.values() {
-            if let Some((was, ReceiverState::Sent(told))) = self.brokers.get(&now.id)
-                && was == now
+        for receiver in now.values() {
+            if let Some((known, ReceiverState::Sent(sent_image))) = self.brokers.get(&receiver.id)
+                && known == receiver
             {
-                let unsure = self.unsure.contains(&now.id);
-                let group = groups.entry((told.position().end_offset, unsure));
+                let unsure = self.unsure.contains(&receiver.id);
+                let group = groups.entry((sent_image.position().end_offset, unsure));
                 let group = group.or_insert_with(|| ReceiverGroup {
-                    sent_image: told.clone(),
+                    sent_image: sent_image.clone(),
                     unsure,
                     brokers: BTreeSet::new(),
                 });
-                group.brokers.insert(now.id);
+                group.brokers.insert(receiver.id);
             }
         }
         groups.into_values().collect()
@@ -199,21 +199,25 @@ impl MetadataPropagator {
         let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
         let mut orders = Vec::new();
         for (id, receiver) in receivers(image, &self.listener) {
-            let told = before.brokers.remove(&id).filter(|(epoch, told)| {
-                Some(*epoch) == receiver.epoch && receivers(told, &self.listener).get(&id) == Some(&receiver)
+            let sent_image = before.brokers.remove(&id).filter(|(epoch, sent_image)| {
+                Some(*epoch) == receiver.epoch && receivers(sent_image, &self.listener).get(&id) == Some(&receiver)
             });
             // Only the answer to a full request shows whether lost replicas work again.
             let has_lost_replicas = image.topics().tally().lost_replicas(id).next().is_some();
-            let told = told.filter(|_| !has_lost_replicas).map(|(_, told)| told);
-            if told.is_none() && !self.departures.was_served_by_predecessor(&receiver) {
+            let sent_image = if has_lost_replicas { None } else { sent_image.map(|(_, sent_image)| sent_image) };
+            if sent_image.is_none() && !self.departures.was_served_by_predecessor(&receiver) {
                 continue;
             }
-            let taken = told.as_ref().map(|told| told.position().end_offset);
+            let taken = sent_image.as_ref().map(|sent_image| sent_image.position().end_offset);
             if taken.is_some() {
                 self.unsure.insert(id);
             }
             orders.push(ChannelOrder::Greet(receiver.clone(), builder.greeting(&receiver), taken));
-            self.brokers.insert(id, (receiver, told.map_or(ReceiverState::Greeted, ReceiverState::Sent)));
+            let state = match sent_image {
+                Some(sent_image) => ReceiverState::Sent(sent_image),
+                None => ReceiverState::Greeted,
+            };
+            self.brokers.insert(id, (receiver, state));
         }
         orders
     }
@@ -230,72 +234,93 @@ impl MetadataPropagator {
         let now = receivers(image, &self.listener);
         let groups = self.group_by_sent_image(&now);
         let known: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
-        let is_busy = |now: &RequestReceiver| matches!(self.brokers.get(&now.id), Some((was, ReceiverState::Busy(_))) if was == now);
-        let unknown = now.values().filter(|now| !known.contains(&now.id) && !is_busy(now));
-        let unknown: BTreeSet<NodeId> = unknown.map(|now| now.id).collect();
+        let is_busy = |receiver| matches!(self.state_of(receiver), Some(ReceiverState::Busy(_)));
+        let unknown = now.values().filter(|receiver| !known.contains(&receiver.id) && !is_busy(receiver));
+        let unknown: BTreeSet<NodeId> = unknown.map(|receiver| receiver.id).collect();
 
         let mut orders = Vec::new();
-        for (id, (_, standing)) in self.brokers.iter_mut().filter(|(id, _)| !now.contains_key(id)) {
-            *standing = ReceiverState::Closing;
+        for (id, (_, state)) in self.brokers.iter_mut().filter(|(id, _)| !now.contains_key(id)) {
+            *state = ReceiverState::Closing;
             orders.push(ChannelOrder::Close(*id));
         }
         let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
-        for ReceiverGroup { sent_image: told, brokers, unsure } in groups {
-            let of_group = || now.values().filter(|now| brokers.contains(&now.id));
+
+        for ReceiverGroup { sent_image, brokers, unsure } in groups {
+            let of_group = || now.values().filter(|receiver| brokers.contains(&receiver.id));
             let came_or_went = if unsure { &self.departures.came_or_went } else { &BTreeSet::new() };
-            let mut changes = build_incremental_update(&told, image, &now, came_or_went);
+            let mut changes = build_incremental_update(&sent_image, image, &now, came_or_went);
             if unsure {
-                let of_group = of_group().map(|now| (now.id, now)).collect();
-                changes.merge_possibly_sent(self.departures.missed_by(&of_group, Some(&told)));
+                let of_group = of_group().map(|receiver| (receiver.id, receiver)).collect();
+                changes.merge_possibly_sent(self.departures.missed_by(&of_group, Some(&sent_image)));
             }
             orders.extend(builder.build_incremental_orders(changes, of_group()));
         }
+
         if !unknown.is_empty() {
             let everything = build_full_update(image, &unknown);
-            let unknown = || now.values().filter(|now| unknown.contains(&now.id));
+            let unknown = || now.values().filter(|receiver| unknown.contains(&receiver.id));
             // The others drop by themselves what a full request does not list.
-            let keeps_all =
-                unknown().filter(|now| now.mode == ControllerMode::ZooKeeper).map(|now| (now.id, now)).collect();
+            let keeps_all = unknown().filter(|receiver| receiver.mode == ControllerMode::ZooKeeper);
+            let keeps_all = keeps_all.map(|receiver| (receiver.id, receiver)).collect();
             let missed = self.departures.missed_by(&keeps_all, None);
             let everything = everything.without(&missed.replicas);
             let mut missed = builder.build_missed_requests(missed, &keeps_all);
-            let is_greeted = |receiver: &RequestReceiver| matches!(self.brokers.get(&receiver.id), Some((was, ReceiverState::Greeted)) if was == receiver);
-            orders.extend(builder.build_full_orders(everything, is_greeted, unknown()).map(|order| match order {
-                ChannelOrder::Send(id, requests) => ChannelOrder::Send(
-                    id,
-                    requests.into_iter().chain(missed.remove(&id).into_iter().flatten()).collect(),
-                ),
-                order => order,
-            }));
+            let is_greeted =
+                |receiver: &RequestReceiver| matches!(self.state_of(receiver), Some(ReceiverState::Greeted));
+            for mut order in builder.build_full_orders(everything, is_greeted, unknown()) {
+                if let ChannelOrder::Send(id, requests) = &mut order
+                    && let Some(missed_requests) = missed.remove(id)
+                {
+                    requests.extend(missed_requests);
+                }
+                orders.push(order);
+            }
         }
-        for order in &orders {
+
+        self.note_planned(&orders, &now, image);
+        orders
+    }
+
+    /// What this very registration of a broker was sent.
+    fn state_of(&self, receiver: &RequestReceiver) -> Option<&ReceiverState> {
+        let (known, state) = self.brokers.get(&receiver.id)?;
+        if known == receiver { Some(state) } else { None }
+    }
+
+    /// Records that `orders` are to bring the receivers in `now` to `image`.
+    fn note_planned(
+        &mut self,
+        orders: &[ChannelOrder],
+        now: &BTreeMap<NodeId, RequestReceiver>,
+        image: &MetadataImage,
+    ) {
+        for order in orders {
             if let ChannelOrder::Send(id, _) = order
-                && let Some(now) = now.get(id)
+                && let Some(receiver) = now.get(id)
             {
                 let before = match self.brokers.remove(id) {
-                    Some((_, ReceiverState::Sent(told) | ReceiverState::Busy(told))) => Some(told),
+                    Some((_, ReceiverState::Sent(sent_image) | ReceiverState::Busy(sent_image))) => Some(sent_image),
                     _ => None,
                 };
-                self.brokers.insert(*id, (now.clone(), ReceiverState::Pending { before }));
+                self.brokers.insert(*id, (receiver.clone(), ReceiverState::Pending { before }));
             }
         }
         // No change concerned the others.
-        for (id, (_, standing)) in &mut self.brokers {
-            if let ReceiverState::Sent(told) = standing {
-                *told = image.clone();
+        for (id, (_, state)) in &mut self.brokers {
+            if let ReceiverState::Sent(sent_image) = state {
+                *sent_image = image.clone();
                 self.unsure.remove(id);
             }
         }
         self.planned = image.clone();
-        orders
     }
 
     /// The last order for this broker was carried out.
     pub fn note_delivered(&mut self, id: NodeId) {
         match self.brokers.get_mut(&id) {
             Some((_, ReceiverState::Closing)) => drop(self.brokers.remove(&id)),
-            Some((_, standing)) => {
-                *standing = ReceiverState::Sent(self.planned.clone());
+            Some((_, state)) => {
+                *state = ReceiverState::Sent(self.planned.clone());
                 self.unsure.remove(&id);
             }
             None => {}
@@ -307,15 +332,15 @@ impl MetadataPropagator {
         &self,
         of_queues: &BTreeMap<NodeId, QueueProgress>,
     ) -> impl Iterator<Item = (&RequestReceiver, QueueProgress)> {
-        self.brokers.iter().filter_map(|(id, (receiver, standing))| {
-            let up_to = of_queues.get(id)?;
-            let end = match standing {
+        self.brokers.iter().filter_map(|(id, (receiver, state))| {
+            let progress = of_queues.get(id)?;
+            let end = match state {
                 // No change since then has concerned it.
-                ReceiverState::Sent(told) if up_to.is_fully_answered => told.position().end_offset,
-                ReceiverState::Sent(_) | ReceiverState::Busy(_) | ReceiverState::Pending { .. } => up_to.end,
+                ReceiverState::Sent(sent_image) if progress.is_fully_answered => sent_image.position().end_offset,
+                ReceiverState::Sent(_) | ReceiverState::Busy(_) | ReceiverState::Pending { .. } => progress.end,
                 ReceiverState::Greeted | ReceiverState::Closing => return None,
             };
-            Some((receiver, QueueProgress { end, ..*up_to }))
+            Some((receiver, QueueProgress { end, ..*progress }))
         })
     }
 
@@ -324,8 +349,8 @@ impl MetadataPropagator {
         &self,
         of_queues: &BTreeMap<NodeId, QueueProgress>,
     ) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
-        let accepted = self.answered_progress(of_queues).filter(|(_, up_to)| !up_to.has_refused);
-        accepted.filter_map(|(receiver, up_to)| Some((receiver.id, (receiver.epoch?, up_to.end)))).collect()
+        let accepted = self.answered_progress(of_queues).filter(|(_, progress)| !progress.has_refused);
+        accepted.filter_map(|(receiver, progress)| Some((receiver.id, (receiver.epoch?, progress.end)))).collect()
     }
 
     /// Takes the result of [`Self::accepted_offsets`]. A deletion that a broker has taken is not sent again after its next restart.
@@ -336,19 +361,19 @@ impl MetadataPropagator {
     /// None of the last order for this broker was carried out, because it has not taken what it was sent before. It is
     /// sent nothing until [`Self::resume`], and then all changes since.
     pub(crate) fn note_postponed(&mut self, id: NodeId) {
-        if let Some((_, standing)) = self.brokers.get_mut(&id)
-            && let ReceiverState::Pending { before: Some(before) } = standing
+        if let Some((_, state)) = self.brokers.get_mut(&id)
+            && let ReceiverState::Pending { before: Some(before) } = state
         {
-            *standing = ReceiverState::Busy(before.clone());
+            *state = ReceiverState::Busy(before.clone());
         }
     }
 
     /// With the next image, busy brokers are sent what they lack. Computing that costs more the longer they were busy,
     /// so don't call this for every change.
     pub fn resume(&mut self) {
-        for (_, standing) in self.brokers.values_mut() {
-            if let ReceiverState::Busy(told) = standing {
-                *standing = ReceiverState::Sent(told.clone());
+        for (_, state) in self.brokers.values_mut() {
+            if let ReceiverState::Busy(sent_image) = state {
+                *state = ReceiverState::Sent(sent_image.clone());
             }
         }
     }
@@ -372,18 +397,20 @@ impl MetadataPropagator {
     /// The first error of the channel. The other brokers are served nevertheless, and the next call makes up for the
     /// failure.
     pub async fn propagate(&mut self, channel: &dyn BrokerChannel, image: &MetadataImage) -> Result<PropagationReport> {
-        let mut done = PropagationReport::default();
+        let mut report = PropagationReport::default();
         let mut failed = None;
         let end = image.position().end_offset;
         for order in self.plan(image) {
-            if let Err(error) = self.carry_out(channel, order, end, &mut done).await {
+            if let Err(error) = self.carry_out(channel, order, end, &mut report).await {
                 failed.get_or_insert(error);
             }
         }
-        done.waiting = self.brokers.values().filter(|(_, standing)| matches!(standing, ReceiverState::Busy(_))).count();
-        done.receivers =
-            self.brokers.values().filter(|(_, standing)| !matches!(standing, ReceiverState::Closing)).count();
-        failed.map_or(Ok(done), Err)
+        report.waiting = self.brokers.values().filter(|(_, state)| matches!(state, ReceiverState::Busy(_))).count();
+        report.receivers = self.brokers.values().filter(|(_, state)| !matches!(state, ReceiverState::Closing)).count();
+        match failed {
+            Some(error) => Err(error),
+            None => Ok(report),
+        }
     }
 
     /// This controller stops serving brokers: every queue is closed. A queue that the channel can't close now is closed
@@ -401,12 +428,12 @@ impl MetadataPropagator {
         channel: &dyn BrokerChannel,
         order: ChannelOrder,
         end: Offset,
-        done: &mut PropagationReport,
+        report: &mut PropagationReport,
     ) -> Result<()> {
         match order {
             ChannelOrder::Open(receiver) => {
                 channel.open(&receiver, None).await?;
-                done.full_updates += 1;
+                report.full_updates += 1;
             }
             ChannelOrder::Greet(receiver, greeting, taken) => {
                 let id = receiver.id;
@@ -418,14 +445,14 @@ impl MetadataPropagator {
                     self.brokers.insert(id, (receiver, ReceiverState::Pending { before: None }));
                     return Err(error);
                 }
-                done.full_updates += usize::from(taken.is_none());
-                done.requests += 1;
+                report.full_updates += usize::from(taken.is_none());
+                report.requests += 1;
             }
             ChannelOrder::Send(id, requests) => {
                 let count = requests.len();
                 match channel.send(id, requests, end).await? {
                     EnqueueOutcome::Queued => {
-                        done.requests += count;
+                        report.requests += count;
                         self.note_delivered(id);
                     }
                     EnqueueOutcome::Full => self.note_postponed(id),
@@ -477,44 +504,54 @@ impl<'a> RequestBuilder<'a> {
         everything: FullUpdate,
         is_greeted: impl Fn(&RequestReceiver) -> bool,
         to: impl Iterator<Item = &'r RequestReceiver>,
-    ) -> impl Iterator<Item = ChannelOrder> {
+    ) -> Vec<ChannelOrder> {
         let FullUpdate { topics, mut replicas } = everything;
-        to.flat_map(move |receiver| {
+        let mut orders = Vec::new();
+        for receiver in to {
             let stamp = self.stamp(receiver);
             let update = self.build_update_metadata(stamp, RequestType::Full, Arc::clone(&topics));
             // A broker without replicas is sent an empty list, so that it drops its strays.
             let replicas = replicas.remove(&receiver.id).unwrap_or_default();
             // A new leader must know all partitions, or it drops a transaction's markers for the others.
             let everything = vec![update, self.build_leader_and_isr(stamp, RequestType::Full, replicas)];
-            let open = (!is_greeted(receiver)).then(|| ChannelOrder::Open(receiver.clone()));
-            open.into_iter().chain([ChannelOrder::Send(receiver.id, everything)])
-        })
+            if !is_greeted(receiver) {
+                orders.push(ChannelOrder::Open(receiver.clone()));
+            }
+            orders.push(ChannelOrder::Send(receiver.id, everything));
+        }
+        orders
     }
 
     fn build_incremental_orders<'r>(
         &self,
         changes: IncrementalUpdate,
         to: impl Iterator<Item = &'r RequestReceiver>,
-    ) -> impl Iterator<Item = ChannelOrder> {
-        let IncrementalUpdate { live_brokers_changed: brokers, deleted, mut stopped, mut replicas, changed } = changes;
-        let first = brokers || !deleted.is_empty();
+    ) -> Vec<ChannelOrder> {
+        let IncrementalUpdate { live_brokers_changed, deleted, mut stopped, mut replicas, changed } = changes;
         let deleted: Arc<[_]> = deleted.into();
         let changed: Arc<[_]> = changed.into();
-        to.filter_map(move |receiver| {
+        let mut orders = Vec::new();
+        for receiver in to {
             let stamp = self.stamp(receiver);
-            let update =
-                |topics: &Arc<[_]>| self.build_update_metadata(stamp, RequestType::Incremental, Arc::clone(topics));
-            let stopped = stopped.remove(&receiver.id);
-            let stop = stopped.map(|topics| BrokerRequest::StopReplica(StopReplicaRequest { stamp, topics }));
-            let replicas = replicas.remove(&receiver.id);
-            let lead = replicas.map(|topics| self.build_leader_and_isr(stamp, RequestType::Incremental, topics));
-            let requests: Vec<_> =
-                [first.then(|| update(&deleted)), stop, lead, (!changed.is_empty()).then(|| update(&changed))]
-                    .into_iter()
-                    .flatten()
-                    .collect();
-            (!requests.is_empty()).then_some(ChannelOrder::Send(receiver.id, requests))
-        })
+            let mut requests = Vec::new();
+            if live_brokers_changed || !deleted.is_empty() {
+                requests.push(self.build_update_metadata(stamp, RequestType::Incremental, Arc::clone(&deleted)));
+            }
+            if let Some(topics) = stopped.remove(&receiver.id) {
+                requests.push(BrokerRequest::StopReplica(StopReplicaRequest { stamp, topics }));
+            }
+            if let Some(topics) = replicas.remove(&receiver.id) {
+                requests.push(self.build_leader_and_isr(stamp, RequestType::Incremental, topics));
+            }
+            if !changed.is_empty() {
+                requests.push(self.build_update_metadata(stamp, RequestType::Incremental, Arc::clone(&changed)));
+            }
+
+            if !requests.is_empty() {
+                orders.push(ChannelOrder::Send(receiver.id, requests));
+            }
+        }
+        orders
     }
 
     fn build_missed_requests(
@@ -522,11 +559,13 @@ impl<'a> RequestBuilder<'a> {
         changes: IncrementalUpdate,
         to: &BTreeMap<NodeId, &RequestReceiver>,
     ) -> BTreeMap<NodeId, Vec<BrokerRequest>> {
-        let requests = self.build_incremental_orders(changes, to.values().copied()).filter_map(|order| match order {
-            ChannelOrder::Send(id, requests) => Some((id, requests)),
-            _ => None,
-        });
-        requests.collect()
+        let mut by_broker = BTreeMap::new();
+        for order in self.build_incremental_orders(changes, to.values().copied()) {
+            if let ChannelOrder::Send(id, requests) = order {
+                by_broker.insert(id, requests);
+            }
+        }
+        by_broker
     }
 
     fn stamp(&self, receiver: &RequestReceiver) -> RequestStamp {
@@ -539,10 +578,10 @@ impl<'a> RequestBuilder<'a> {
         request_type: RequestType,
         topics: Arc<[TopicStates<UpdateMetadataPartition>]>,
     ) -> BrokerRequest {
-        let live_brokers = Arc::clone(match stamp.mode {
-            ControllerMode::KRaft => &self.live_brokers,
-            ControllerMode::ZooKeeper => &self.with_controller,
-        });
+        let live_brokers = match stamp.mode {
+            ControllerMode::KRaft => Arc::clone(&self.live_brokers),
+            ControllerMode::ZooKeeper => Arc::clone(&self.with_controller),
+        };
         BrokerRequest::UpdateMetadata(UpdateMetadataRequest { stamp, request_type, topics, live_brokers })
     }
 

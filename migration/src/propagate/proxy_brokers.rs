@@ -43,7 +43,9 @@ mod tests {
         };
         let at = |listener: &str, brokers: &[RegisterBrokerRecord]| {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            brokers.iter().for_each(|broker| delta.replay(&broker.clone().into()).expect("a broker"));
+            for broker in brokers {
+                delta.replay(&broker.clone().into()).expect("a broker");
+            }
             let image = delta.apply(Position::START, TimestampMs(0));
             deputies(&image, listener).into_iter().map(|(id, _)| id.0).collect::<Vec<_>>()
         };

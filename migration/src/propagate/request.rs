@@ -229,7 +229,10 @@ impl StopReplicaPartition {
 
     /// The number in the request.
     pub fn leader_epoch_code(self) -> i32 {
-        self.leader_epoch.map_or(Self::EPOCH_DURING_DELETE, |epoch| epoch.0)
+        match self.leader_epoch {
+            Some(epoch) => epoch.0,
+            None => Self::EPOCH_DURING_DELETE,
+        }
     }
 }
 

@@ -62,12 +62,13 @@ struct BrokerInventory {
 impl StrayReplicas {
     /// This broker may have missed deletions up to `until` (exclusive). What it has listed before no longer counts.
     pub(super) fn suspect(&mut self, broker: NodeId, until: Offset, has_unknown_topics: bool) {
-        let earlier = self.0.remove(&broker).filter(|it| it.strays.is_err());
-        let inventory = BrokerInventory {
-            until: earlier.as_ref().map_or(until, |it| it.until.max(until)),
-            has_unknown_topics: has_unknown_topics || earlier.is_some_and(|it| it.has_unknown_topics),
-            strays: Err(ListingError::Pending),
-        };
+        let mut inventory = BrokerInventory { until, has_unknown_topics, strays: Err(ListingError::Pending) };
+        if let Some(earlier) = self.0.remove(&broker)
+            && earlier.strays.is_err()
+        {
+            inventory.until = earlier.until.max(until);
+            inventory.has_unknown_topics |= earlier.has_unknown_topics;
+        }
         self.0.insert(broker, inventory);
     }
 
@@ -78,13 +79,13 @@ impl StrayReplicas {
     /// The suspects that `image` has in ZooKeeper mode. A broker in KRaft mode has set its stray replicas aside.
     fn list_suspects(&self, image: &MetadataImage) -> impl Iterator<Item = (NodeId, &BrokerInventory)> {
         let all = self.0.iter().map(|(id, inventory)| (*id, inventory));
-        all.filter(|(id, _)| image.cluster().broker(*id).is_some_and(|it| it.is_migrating_zk_broker))
+        all.filter(|(id, _)| image.cluster().broker(*id).is_some_and(|broker| broker.is_migrating_zk_broker))
     }
 
     /// The suspects that run, each with the offset up to which it must have answered before its list counts. Until then it may still
     /// create a replica for a controller that has died.
     pub(super) fn list_running(&self, image: &MetadataImage) -> impl Iterator<Item = (NodeId, Offset)> {
-        self.list_suspects(image).filter(|(id, _)| is_running(image, *id)).map(|(id, it)| (id, it.until))
+        self.list_suspects(image).filter(|(id, _)| is_running(image, *id)).map(|(id, inventory)| (id, inventory.until))
     }
 
     /// Takes the topics of a broker that was asked when it was suspected `until` that offset, or why it has not listed them. Returns
@@ -95,7 +96,9 @@ impl StrayReplicas {
         topics: Result<BTreeSet<String>, ListingError>,
         image: &MetadataImage,
     ) -> bool {
-        let Some(inventory) = self.0.get_mut(&broker).filter(|it| it.until == until) else { return false };
+        let Some(inventory) = self.0.get_mut(&broker).filter(|inventory| inventory.until == until) else {
+            return false;
+        };
         let is_stray = |name: &String| match &inventory.strays {
             // Any other topic that it has since then is known, and so is its deletion.
             Ok(before) => before.contains(name),
@@ -132,9 +135,15 @@ impl StrayReplicas {
     }
 
     pub(super) fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
-        let keeper = self.list_suspects(image).find(|(_, it)| it.strays.as_ref().is_ok_and(|it| it.contains(name)));
-        let taken = keeper.map(|(broker, _)| TopicCreationError::StrayReplica(broker));
-        taken.or_else(|| self.find_creation_blocker(image)).map_or(Ok(()), Err)
+        for (broker, inventory) in self.list_suspects(image) {
+            if inventory.strays.as_ref().is_ok_and(|names| names.contains(name)) {
+                return Err(TopicCreationError::StrayReplica(broker));
+            }
+        }
+        match self.find_creation_blocker(image) {
+            Some(blocker) => Err(blocker),
+            None => Ok(()),
+        }
     }
 }
 
@@ -147,7 +156,7 @@ pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel:
             let topics = channel
                 .list_topics(broker)
                 .await
-                .map(|it| it.partitions.into_keys().collect())
+                .map(|hosted| hosted.partitions.into_keys().collect())
                 .map_err(ListingError::from);
             let has_answered = topics.is_ok();
             deleted_topics.note_topics((broker.id, *until), topics);

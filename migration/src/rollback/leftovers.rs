@@ -47,7 +47,7 @@ pub(super) async fn find_leftovers(
     if !is_migrating(&log.image()) {
         return Default::default();
     }
-    let serving = handle.filter(|it| it.channel.is_some());
+    let serving = handle.filter(|handle| handle.channel.is_some());
     let deletions = match serving {
         Some(handle) => wait_for_answers(log, handle.deleted_topics()).await,
         None => None,
@@ -73,7 +73,7 @@ async fn wait_for_answers(log: &dyn MetadataLog, deleted: &DeletedTopics) -> Opt
     let deadline = Instant::now() + ANSWERED_WITHIN;
     loop {
         let deletions = deleted.summarize(&image);
-        let is_settled = |it: &DeletionSummary| it.names.is_empty() || !deleted.awaits_answers();
+        let is_settled = |summary: &DeletionSummary| summary.names.is_empty() || !deleted.awaits_answers();
         if deletions.as_ref().is_some_and(is_settled) || Instant::now() >= deadline {
             return deletions;
         }
@@ -89,12 +89,13 @@ async fn read_deletions(log: &dyn MetadataLog) -> DeletionSummary {
 }
 
 async fn ask_brokers(handle: Option<&MigrationHandle>, image: &MetadataImage) -> BrokerInventories {
-    let Some((channel, listener)) = handle.and_then(|it| it.channel.as_ref()) else {
+    let Some((channel, listener)) = handle.and_then(|handle| handle.channel.as_ref()) else {
         let running = image.cluster().brokers().filter(|(id, _)| is_running(image, *id));
         return running.map(|(id, _)| (id, Err(ListingError::NoChannel))).collect();
     };
     let running = in_zookeeper_mode(image, listener).filter(|(broker, _)| is_running(image, broker.id));
-    let asking = running.map(async |(it, _)| (it.id, channel.list_topics(&it).await.map_err(ListingError::from)));
+    let asking =
+        running.map(async |(broker, _)| (broker.id, channel.list_topics(&broker).await.map_err(ListingError::from)));
     join_all(asking).await.into_iter().collect()
 }
 
@@ -107,28 +108,37 @@ fn list_leftovers(
     let topics = image.topics();
     let mut known = deletions.hosts.clone();
     known.extend(cluster.brokers().map(|(id, _)| id).chain(topics.tally().brokers()));
-    let leftovers = known.into_iter().filter_map(|broker| {
-        let are_assigned = |name: &str, numbers: &BTreeSet<i32>| {
-            let partitions = topics.id(name).into_iter().flat_map(|id| topics.partitions(id));
-            let assigned =
-                partitions.filter(|(number, it)| numbers.contains(&number.0) && it.replicas.contains(&broker));
-            assigned.count() == numbers.len()
-        };
-        let was_deleted = |name: &String| {
-            deletions.names.contains(name) || deletions.has_gap && !name.starts_with(PROOF_TOPIC_PREFIX)
-        };
+    let was_deleted =
+        |name: &String| deletions.names.contains(name) || deletions.has_gap && !name.starts_with(PROOF_TOPIC_PREFIX);
+
+    let mut leftovers = LeftoverReplicas::new();
+    for broker in known {
         let names: BTreeSet<_> = match inventories.get(&broker) {
-            Some(Ok(HostedTopics { partitions, has_offline_directory: false })) => {
-                let left =
-                    partitions.iter().filter(|(name, numbers)| was_deleted(name) && !are_assigned(name, numbers));
-                left.map(|(name, _)| name.clone()).collect()
+            Some(Ok(HostedTopics { partitions, has_offline_directory: false })) => partitions
+                .iter()
+                .filter(|(name, numbers)| was_deleted(name) && !are_all_assigned(image, broker, name, numbers))
+                .map(|(name, _)| name.clone())
+                .collect(),
+            _ if deletions.has_gap => {
+                leftovers.insert(broker, BTreeSet::new());
+                continue;
             }
-            _ if deletions.has_gap => return Some((broker, BTreeSet::new())),
             _ => deletions.names.clone(),
         };
-        (!names.is_empty()).then_some((broker, names))
-    });
-    leftovers.collect()
+        if !names.is_empty() {
+            leftovers.insert(broker, names);
+        }
+    }
+    leftovers
+}
+
+/// Whether `image` gives the broker a replica of each of these partitions of the topic.
+fn are_all_assigned(image: &MetadataImage, broker: NodeId, topic: &str, numbers: &BTreeSet<i32>) -> bool {
+    let Some(id) = image.topics().id(topic) else { return numbers.is_empty() };
+    let partitions = image.topics().partitions(id);
+    let assigned =
+        partitions.filter(|(number, partition)| numbers.contains(&number.0) && partition.replicas.contains(&broker));
+    assigned.count() == numbers.len()
 }
 
 #[cfg(test)]
@@ -161,7 +171,9 @@ mod tests {
         }));
         let empty = MetadataImage::empty();
         let mut delta = MetadataDelta::new(&empty);
-        records.iter().for_each(|record| delta.replay(record).unwrap());
+        for record in records.iter() {
+            delta.replay(record).unwrap();
+        }
         delta.apply(Position::START, TimestampMs(0))
     }
 

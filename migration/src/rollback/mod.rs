@@ -119,23 +119,24 @@ impl RollbackOutcome {
     /// What keeps partitions from being served, a sentence each; empty if all is well. With brokers alive and no
     /// controller elected, the cluster has no controller.
     pub fn describe_problems(&self) -> Vec<String> {
-        let mut troubles = Vec::new();
+        let mut problems = Vec::new();
         if self.elected.is_none() && self.other_kraft_controller.is_none() && !self.brokers.is_empty() {
-            troubles.push(format!(
+            problems.push(format!(
                 "no broker became the controller within {:.1} s, though {} are alive",
                 self.waited.as_secs_f64(),
                 self.brokers.len()
             ));
         }
-        if let (Some(highest), Some(epoch)) = (self.partition_epoch_max, self.epoch)
+        if let Some(highest) = self.partition_epoch_max
+            && let Some(epoch) = self.epoch
             && highest > epoch
         {
-            troubles.push(format!(
+            problems.push(format!(
                 "a partition's state has controller epoch {highest}, above {epoch} in /controller_epoch: the controller will \
                  not touch it"
             ));
         }
-        troubles
+        problems
     }
 }
 
@@ -184,7 +185,9 @@ pub async fn roll_back(
 ) -> Result<RollbackOutcome> {
     ports.log.end().await?;
     let before = ports.log.image().zk_migration_state();
-    if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
+    if before != ZkMigrationState::Migration
+        && let Some(handle) = handle
+    {
         // A rollback that will be refused must not stop anything.
         check_rollback(ports, Some(handle), &plan_rollback(ports).await?, options).await?;
         stop(handle).await;
@@ -200,10 +203,12 @@ pub async fn roll_back(
             ),
         ));
     }
+
     let was_begun_before = ports.keeper.read_progress().await? != RollbackProgress::NotBegun;
     let may_leave_replicas = options.despite_brokers || was_begun_before;
     let ReturnedRole { plan, held, wrote, leftover_replicas } =
         return_role(ports, handle, options, &image, may_leave_replicas).await?;
+
     let since = Instant::now();
     ports.keeper.seal(&plan).await?;
     if let Some(handle) = handle {
@@ -237,10 +242,14 @@ async fn plan_with_retries(
 async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<RollbackPlan> {
     let extent = ports.log.extent();
     let led = ports.log.wait_for_leadership(None).await?.epoch;
+    let epoch = match extent.epochs.last() {
+        Some((newest, _)) => led.max(*newest),
+        None => led,
+    };
     let own = OwnLogState {
         state: image.zk_migration_state(),
         empty: LogFinding::of(image) == LogFinding::Empty,
-        epoch: extent.epochs.last().map_or(led, |(newest, _)| led.max(*newest)),
+        epoch,
         extent,
         drained,
         sealed: ports.keeper.read_progress().await? == RollbackProgress::Sealed,
@@ -289,9 +298,13 @@ async fn return_role(
         }
         if !plan.has_writes() {
             // A write without an answer was applied, or everything was done before.
-            let (plan, wrote) = last.map_or((plan, false), |(tried, _)| (tried, true));
+            let (plan, wrote) = match last {
+                Some((tried, _)) => (tried, true),
+                None => (plan, false),
+            };
             return Ok(ReturnedRole { plan, held, wrote, leftover_replicas });
         }
+
         ports.keeper.begin(&plan).await?;
         let error = match ports.role.roll_back(&plan).await {
             Ok(()) => return Ok(ReturnedRole { plan, held, wrote: true, leftover_replicas }),
@@ -306,19 +319,15 @@ async fn return_role(
             return Err(error);
         }
     }
-    Err(match last {
-        Some((_, error)) => Error::unknown(
-            error.kind(),
-            format!("it is unknown whether the role was given back; run the rollback again ({error})"),
-        ),
-        None => {
-            ports.keeper.abandon().await?;
-            Error::not_applied(
-                ErrorKind::Unavailable,
-                format!("the controller znodes kept changing during {ATTEMPTS_MAX} attempts; find out who writes them"),
-            )
-        }
-    })
+
+    if let Some((_, error)) = last {
+        let message = format!("it is unknown whether the role was given back; run the rollback again ({error})");
+        return Err(Error::unknown(error.kind(), message));
+    }
+    ports.keeper.abandon().await?;
+    let message =
+        format!("the controller znodes kept changing during {ATTEMPTS_MAX} attempts; find out who writes them");
+    Err(Error::not_applied(ErrorKind::Unavailable, message))
 }
 
 /// If ZooKeeper holds what was copied, dual-write must pause first. The brokers are checked before that, so that a refusal pauses nothing,
@@ -331,9 +340,10 @@ async fn drain_and_plan(
 ) -> Result<(RollbackPlan, Option<DualWritePause>)> {
     let plan = plan_with_retries(ports, image, None).await?;
     check_rollback(ports, handle, &plan, options).await?;
-    let Some(handle) = handle.filter(|_| plan.must_drain(image.zk_migration_state())) else {
+    let Some(handle) = handle else { return Ok((plan, None)) };
+    if !plan.must_drain(image.zk_migration_state()) {
         return Ok((plan, None));
-    };
+    }
     let held = pause_dual_write(ports, handle, options.drain_max).await?;
     let plan = plan_with_retries(ports, &held.image, Some(held.image.position())).await?;
     check_rollback(ports, Some(handle), &plan, options).await?;
@@ -364,7 +374,10 @@ async fn pause_dual_write(
         let status = handle.watch().borrow().clone();
         let for_good = matches!(status.state, DriverState::Blocked | DriverState::ZkGoverned);
         if for_good || Instant::now() >= deadline {
-            let reason = status.reason.map_or(why_not, |reason| reason.to_string());
+            let reason = match status.reason {
+                Some(reason) => reason.to_string(),
+                None => why_not,
+            };
             return Err(Error::not_applied(
                 ErrorKind::Unavailable,
                 format!(

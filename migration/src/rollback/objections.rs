@@ -38,43 +38,48 @@ pub struct RollbackObjections {
 impl RollbackObjections {
     /// Each kind of objection, with what to do about it.
     pub fn list_reasons(&self) -> Vec<String> {
-        let restarted = join(&self.unseen_restarts).map(|unseen| {
-            format!(
+        let mut reasons = Vec::new();
+        if let Some(unseen) = join(&self.unseen_restarts) {
+            reasons.push(format!(
                 "no controller is known to have seen the restart of these brokers: {unseen}. They still count as in sync, so if \
                  one has lost power, the other replicas would drop what it has lost. If the controllers have only just come \
                  back, try again in ten seconds. Otherwise kill each broker whose machine was down, and start it only after the \
                  rollback; if only others are named then, roll back despite the brokers"
-            )
-        });
-        let in_kraft_mode = join(&self.in_kraft_mode).map(|left| {
-            format!(
+            ));
+        }
+        if let Some(left) = join(&self.in_kraft_mode) {
+            reasons.push(format!(
                 "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
                  wait until they run; if their processes have certainly ended, roll back despite the brokers"
-            )
-        });
+            ));
+        }
+
         let keepers = self.leftover_replicas.iter().map(|(id, topics)| match topics.len() {
             0 => id.to_string(),
             count => format!("{id} ({})", abbreviate_list(topics, NAMED_MAX, count)),
         });
-        let leftovers = join(keepers).map(|keepers| {
-            format!(
+        if let Some(keepers) = join(keepers) {
+            reasons.push(format!(
                 "these brokers may still have replicas of deleted topics: {keepers}. A new topic with such a name would lose \
                  messages there. Start the controllers and brokers that are down, and try again. If a broker stays down or is still \
                  named, stop it, and roll back despite the brokers; before it starts again, move the directories of partitions that \
                  ZooKeeper does not assign to it out of its log.dirs"
-            )
-        });
+            ));
+        }
+
         let mut by_reason: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        self.silent_brokers.iter().for_each(|(id, reason)| by_reason.entry(reason).or_default().push(id));
+        for (id, reason) in &self.silent_brokers {
+            by_reason.entry(reason).or_default().push(id);
+        }
         let silent = by_reason.into_iter().filter_map(|(reason, ids)| Some(format!("{} ({reason})", join(ids)?)));
-        let silent = join(silent).map(|silent| {
-            format!(
+        if let Some(silent) = join(silent) {
+            reasons.push(format!(
                 "these of them are named only because they have not listed their replicas: {silent}. If that can't be \
                  repaired, ask them with kafka-log-dirs.sh, and give it their ids. One that reports no error, and only partitions that \
                  ZooKeeper assigns to it, can keep running while you roll back despite the brokers"
-            )
-        });
-        [restarted, in_kraft_mode, leftovers, silent].into_iter().flatten().collect()
+            ));
+        }
+        reasons
     }
 }
 
@@ -87,8 +92,11 @@ impl fmt::Display for RollbackObjections {
 impl std::error::Error for RollbackObjections {}
 
 fn join(items: impl IntoIterator<Item: fmt::Display>) -> Option<String> {
-    let items: Vec<_> = items.into_iter().map(|it| it.to_string()).collect();
-    (!items.is_empty()).then(|| items.join(", "))
+    let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
+    if items.is_empty() {
+        return None;
+    }
+    Some(items.join(", "))
 }
 
 /// Finds what stands in the way of `plan`, and writes nothing. `handle` belongs to the migration over the same log, if one runs. If a topic
@@ -108,14 +116,15 @@ pub async fn find_objections(
     }
     // An interrupted rollback has checked the log already, and nothing has been written since.
     if ports.keeper.read_progress().await? == RollbackProgress::Begun {
-        let unseen_restarts = plan.restarts.iter().filter(|it| it.shares_older_isr).map(|it| it.id).collect();
+        let unseen_restarts =
+            plan.restarts.iter().filter(|restart| restart.shares_older_isr).map(|restart| restart.id).collect();
         return Ok(RollbackObjections { unseen_restarts, ..RollbackObjections::default() });
     }
     let (leftover_replicas, silent_brokers) = find_leftovers(ports, handle).await;
     let image = ports.log.image();
     let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
-    let is_unseen = |it: &&BrokerRestart| it.shares_older_isr || is_unseen_by_log(it, &image, &sessions);
-    let unseen_restarts = plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect();
+    let is_unseen = |restart: &&BrokerRestart| restart.shares_older_isr || is_unseen_by_log(restart, &image, &sessions);
+    let unseen_restarts = plan.restarts.iter().filter(is_unseen).map(|restart| restart.id).collect();
     let mut in_kraft_mode = list_brokers_in_kraft_mode(&image);
     if !in_kraft_mode.is_empty() {
         let in_zookeeper = ports.role.read_active_controller().await?.brokers;
@@ -126,7 +135,8 @@ pub async fn find_objections(
 
 fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {
     let has_stopped = |broker: &BrokerRegistration| broker.fenced && broker.in_controlled_shutdown;
-    let brokers = image.cluster().brokers().filter(|(_, it)| !it.is_migrating_zk_broker && !has_stopped(it));
+    let brokers =
+        image.cluster().brokers().filter(|(_, broker)| !broker.is_migrating_zk_broker && !has_stopped(broker));
     brokers.map(|(id, _)| id).collect()
 }
 
@@ -136,7 +146,9 @@ fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {
 fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
     let id = restart.id;
     let znode = BrokerIncarnation::Znode { czxid: restart.czxid };
-    let registered = image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
-    let is_current = registered.is_some_and(|it| RunState::of(id, it, Some(znode), sessions) == RunState::Current);
-    !is_current && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
+    let registered = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker);
+    let is_current =
+        registered.is_some_and(|broker| RunState::of(id, broker, Some(znode), sessions) == RunState::Current);
+    !is_current
+        && image.topics().all_partitions().any(|(_, partition)| partition.isr.len() > 1 && partition.isr.contains(&id))
 }

@@ -79,6 +79,10 @@ fn not_writing_error(state: DriverState) -> Error {
     Error::not_applied(ErrorKind::Unavailable, message)
 }
 
+fn stopped_error() -> Error {
+    Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped")
+}
+
 impl MigrationHandle {
     /// The newest status, to read or to wait on.
     pub fn watch(&self) -> watch::Receiver<MigrationStatus> {
@@ -118,9 +122,8 @@ impl MigrationHandle {
     /// # Errors
     /// `Unavailable`: the migration has been stopped, or dual-write has just ended.
     pub async fn wait_for_settings_turn(&self) -> Result<SettingsTurn> {
-        let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let mut status = self.watch();
-        status.wait_for(|status| status.state == DriverState::DualWrite).await.map_err(|_| stopped())?;
+        status.wait_for(|status| status.state == DriverState::DualWrite).await.map_err(|_| stopped_error())?;
         let ended = Error::not_applied(ErrorKind::Unavailable, "dual-write has just ended");
         tokio::select! {
             biased;
@@ -152,10 +155,9 @@ impl MigrationHandle {
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
     pub async fn cancel_takeover(&self) -> Result<DriverState> {
-        let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, state) = oneshot::channel();
-        self.requests.send(RunnerRequest::CancelTakeover(answer)).await.map_err(|_| stopped())?;
-        state.await.map_err(|_| stopped())
+        self.requests.send(RunnerRequest::CancelTakeover(answer)).await.map_err(|_| stopped_error())?;
+        state.await.map_err(|_| stopped_error())
     }
 
     /// Allows brokers without migration settings to be taken over, as soon as nothing else prevents it, while this
@@ -166,11 +168,8 @@ impl MigrationHandle {
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
     pub async fn take_over(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
-        let stopped = |_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
-        self.requests
-            .send(RunnerRequest::TakeOver(TakeoverOrder { epoch, excluded_brokers: left_out }))
-            .await
-            .map_err(stopped)
+        let order = TakeoverOrder { epoch, excluded_brokers: left_out };
+        self.requests.send(RunnerRequest::TakeOver(order)).await.map_err(|_| stopped_error())
     }
 
     /// Requests a new probe of the brokers before the claim, as [`Self::take_over`] does. When this returns, the status counts them
@@ -179,10 +178,9 @@ impl MigrationHandle {
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
     pub async fn probe_again(&self) -> Result<()> {
-        let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, done) = oneshot::channel();
-        self.requests.send(RunnerRequest::ProbeAgain(answer)).await.map_err(|_| stopped())?;
-        done.await.map_err(|_| stopped())
+        self.requests.send(RunnerRequest::ProbeAgain(answer)).await.map_err(|_| stopped_error())?;
+        done.await.map_err(|_| stopped_error())
     }
 
     /// Makes ZooKeeper equal to the log, whatever others have written there: ZooKeeper is claimed again, and every
@@ -198,9 +196,9 @@ impl MigrationHandle {
         if state != DriverState::DualWrite {
             return Err(not_writing_error(state));
         }
-        let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
+
         self.full_sync_requested.send_replace(true);
-        self.requests.send(RunnerRequest::FullSync).await.map_err(|_| stopped())?;
+        self.requests.send(RunnerRequest::FullSync).await.map_err(|_| stopped_error())?;
         loop {
             let state = status.borrow_and_update().state;
             let wanted = *repairs.borrow_and_update();
@@ -212,7 +210,7 @@ impl MigrationHandle {
                 _ => {}
             }
             tokio::select! {
-                changed = status.changed() => changed.map_err(|_| stopped())?,
+                changed = status.changed() => changed.map_err(|_| stopped_error())?,
                 Ok(()) = repairs.changed() => {}
             }
         }
@@ -230,9 +228,12 @@ impl MigrationHandle {
         // Once the migration is finalized it stays so, whichever controller did it.
         let done = || {
             let image = self.log.image();
-            let finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
-            finalized.then(|| FinalizationOutcome::Done(image.position()))
+            if image.zk_migration_state() != ZkMigrationState::PostMigration {
+                return None;
+            }
+            Some(FinalizationOutcome::Done(image.position()))
         };
+
         let caught_up = self.catch_up_with_brokers().await;
         if let Some(done) = done() {
             return Ok(done);
@@ -241,9 +242,9 @@ impl MigrationHandle {
         if let Some(refusal) = run_finalization_check(self.finalization_check.as_deref(), options).await {
             return Ok(refusal);
         }
+
         let (answer, answered) = oneshot::channel();
-        let asked = self.requests.send(RunnerRequest::Finalize(options, answer)).await;
-        asked.map_err(|_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped"))?;
+        self.requests.send(RunnerRequest::Finalize(options, answer)).await.map_err(|_| stopped_error())?;
         match answered.await {
             Ok(Err(error)) if error.outcome() == WriteOutcome::NotApplied => done().ok_or(error),
             Ok(answer) => answer,
@@ -262,14 +263,14 @@ impl MigrationHandle {
     /// # Errors
     /// The rule that the request breaks; the refusal has Kafka's error code. The refusal is kept for the report.
     pub fn register_broker(&self, request: RegistrationRequest) -> Result<(), RegistrationRefusal> {
-        self.update_sessions(|sessions, around| sessions.register(request, around))
+        self.update_sessions(|sessions, context| sessions.register(request, context))
             .unwrap_or(Err(RegistrationRefusal::NotTheController))
     }
 
     /// A client asks for the log or for a registration as broker `id`, and the embedding controller does not allow that to
     /// `principal` (`User:name`). This is added to the report, and decides nothing.
     pub fn note_unauthorized(&self, id: NodeId, principal: String) {
-        self.update_sessions(|sessions, around| sessions.note_unauthorized(id, principal, around));
+        self.update_sessions(|sessions, context| sessions.note_unauthorized(id, principal, context));
     }
 
     /// A broker sends a heartbeat. Returns how far its shutdown is, if it wants to shut down.
@@ -282,7 +283,7 @@ impl MigrationHandle {
         id: NodeId,
         heartbeat: BrokerHeartbeat,
     ) -> Result<Option<ShutdownProgress>, ResponseError> {
-        self.update_sessions(|sessions, around| sessions.handle_heartbeat(id, heartbeat, around))
+        self.update_sessions(|sessions, context| sessions.handle_heartbeat(id, heartbeat, context))
             .unwrap_or(Err(ResponseError::NotController))
     }
 
@@ -342,8 +343,8 @@ impl MigrationHandle {
         let image = self.log.image();
         let settings = self.registry.settings();
         let brokers = self.registry.brokers.borrow();
-        let around = ClusterContext { image: &image, watched: brokers.known(), settings: &settings };
-        self.registry.change_sessions(|sessions| change(sessions, around))
+        let context = ClusterContext { image: &image, watched: brokers.known(), settings: &settings };
+        self.registry.change_sessions(|sessions| change(sessions, context))
     }
 
     /// Ends [`Migration::run`](super::Migration::run) after the present event. Whatever is in flight may or may not

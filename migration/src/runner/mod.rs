@@ -114,7 +114,8 @@ pub struct Migration {
     since: Instant,
     waiting_since: Option<Instant>,
     /// The warnings and the reason that were logged last. They are logged again only if they have changed.
-    last_logged: (Vec<String>, Option<WaitReasons>),
+    last_logged_warnings: Vec<String>,
+    last_logged_reason: Option<WaitReasons>,
     status: watch::Sender<MigrationStatus>,
     inputs: Option<RunnerInputs>,
 }
@@ -125,14 +126,14 @@ struct RunnerInputs {
     controllers: Box<dyn ControllerWatch>,
     requests: mpsc::Receiver<RunnerRequest>,
     stop: watch::Receiver<bool>,
-    /// The work of `telling`.
+    /// The work of `propagation`.
     propagation_task: Option<BoxFuture<'static, ()>>,
 }
 
 impl Migration {
     pub(crate) fn new(ports: MigrationPorts, options: MigrationOptions) -> (Self, MigrationHandle) {
         let (stop_sender, stop) = watch::channel(false);
-        let (word_sender, words) = mpsc::channel(8);
+        let (request_sender, requests) = mpsc::channel(8);
         let (turn_sender, turns) = mpsc::channel(1);
         let since = Instant::now();
         let status = watch::Sender::new(MigrationStatus::first(&ports.log.image(), since));
@@ -140,9 +141,10 @@ impl Migration {
             BrokerRegistry::new(&options, ports.channel.as_ref().map(|channel| channel.watch_broker_errors()));
         let listener = options.inter_broker_listener.clone().unwrap_or_else(|| "PLAINTEXT".to_owned());
         let channel = ports.channel.map(|channel| (channel, listener));
+
         let handle = MigrationHandle {
             status: status.subscribe(),
-            requests: word_sender,
+            requests: request_sender,
             settings_turn_requests: turn_sender.clone(),
             stop: Arc::new(stop_sender),
             registry: registry.clone(),
@@ -157,8 +159,9 @@ impl Migration {
             full_sync_requested: Arc::default(),
             elected: Arc::default(),
         };
+
         let disclosure = TopicDisclosure::default();
-        let telling = channel.clone().map(|(channel, listener)| {
+        let propagation = channel.clone().map(|(channel, listener)| {
             let sources = PropagationSources {
                 elected: handle.elected.subscribe(),
                 present: registry.present(),
@@ -168,7 +171,8 @@ impl Migration {
             };
             PropagationHandle::new(Arc::clone(&ports.log), channel, listener, options.relay_endpoints.clone(), sources)
         });
-        let (telling, tells) = telling.unzip();
+        let (propagation, propagation_task) = propagation.unzip();
+
         let permit =
             if options.relay_endpoints.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
         let copy_check = Arc::new(CopyCheck::new(Arc::clone(&ports.projection)));
@@ -198,7 +202,7 @@ impl Migration {
             claim: ClaimState::default(),
             presence: PresenceTracker::new(),
             registrar: None,
-            propagation: telling,
+            propagation,
             assessment: None,
             store_position: None,
             sync: None,
@@ -212,14 +216,15 @@ impl Migration {
             last_resign_check: None,
             since,
             waiting_since: None,
-            last_logged: Default::default(),
+            last_logged_warnings: Vec::new(),
+            last_logged_reason: None,
             status,
             inputs: Some(RunnerInputs {
                 broker_ids: ports.broker_ids,
                 controllers: ports.controllers,
-                requests: words,
+                requests,
                 stop,
-                propagation_task: tells,
+                propagation_task,
             }),
         };
         (migration, handle)
@@ -231,21 +236,20 @@ impl Migration {
     /// The error of a log that was stopped or is damaged, so that the leader can no longer be determined. Every other
     /// failure is part of the migration and shows in its status.
     pub async fn run(mut self) -> Result<()> {
-        let Some(RunnerInputs { broker_ids, controllers, requests: mut words, mut stop, propagation_task: mut tells }) =
-            self.inputs.take()
-        else {
-            return Ok(());
-        };
+        let Some(inputs) = self.inputs.take() else { return Ok(()) };
+        let RunnerInputs { broker_ids, controllers, mut requests, mut stop, mut propagation_task } = inputs;
         let log = Arc::clone(&self.shared.log);
         let mut copy = self.shared.copy.subscribe();
         let mut dual_write = self.shared.dual_write.subscribe();
+
         let retry_first = self.options.retry.first;
         let again_after = |failed: bool| if failed { retry_first } else { Duration::ZERO };
         let announcer = controllers.announcer();
         let mut brokers = next_brokers(broker_ids, Duration::ZERO);
         let mut voters = next_voters(controllers, Duration::ZERO);
         let mut sessions = self.shared.registry.sessions();
-        let mut troubles = self.shared.registry.delivery_failures();
+        let mut delivery_failures = self.shared.registry.delivery_failures();
+
         let mut known: Option<LeaderAndEpoch> = None;
         let mut under_way: Option<RunningOrder> = None;
         loop {
@@ -254,6 +258,7 @@ impl Migration {
             }
             self.publish();
             let log_end = log.image().position().end_offset;
+
             let answer = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stop) => return Ok(()),
@@ -291,9 +296,9 @@ impl Migration {
                     self.handle_broker_change(news)
                 }
                 () = drive_registrar(&mut self.registrar) => self.handle_broker_change(true),
-                () = drive_propagation(&mut tells) => None,
+                () = drive_propagation(&mut propagation_task) => None,
                 Ok(()) = sessions.changed() => self.handle_broker_change(true),
-                Ok(()) = troubles.changed() => {
+                Ok(()) = delivery_failures.changed() => {
                     self.assess();
                     None
                 }
@@ -301,11 +306,12 @@ impl Migration {
                     voters = next_voters(controllers, again_after(seen.is_err()));
                     self.handle_voter_change(seen)
                 }
-                Some(word) = words.recv() => self.handle_request(word),
+                Some(request) = requests.recv() => self.handle_request(request),
                 _ = copy.changed() => None,
                 _ = dual_write.changed() => self.handle_dual_write_progress(),
                 _ = log.wait_for_commit(log_end) => None,
             };
+
             let Some(answer) = answer else { continue };
             let before = self.driver.state;
             self.handle_answer(answer, &mut under_way);
@@ -315,11 +321,14 @@ impl Migration {
                     self.handle_answer(news, &mut under_way);
                 }
             }
+
             if self.shared.registry.set_leadership(self.driver.leadership) {
                 sessions = self.shared.registry.sessions();
             }
-            if let Some(telling) = self.propagation.as_ref().filter(|_| self.driver.leadership.is_none()) {
-                telling.stop();
+            if self.driver.leadership.is_none()
+                && let Some(propagation) = &self.propagation
+            {
+                propagation.stop();
             }
             let running = self.registrar.take();
             if self.options.registers_brokers && self.authority() != LeaderAuthority::InDoubt {
@@ -357,8 +366,9 @@ impl Migration {
     fn resigns_at(&self) -> Option<Instant> {
         self.driver.leadership?;
         let due = self.zk_unreachable_since? + self.options.resign_after;
+        let Some(last_check) = self.last_resign_check else { return Some(due) };
         // Checked repeatedly, because another voter may reach ZooKeeper later.
-        Some(due.max(self.last_resign_check.map_or(due, |looked| looked + self.options.resign_after)))
+        Some(due.max(last_check + self.options.resign_after))
     }
 
     fn resign_if_another_could_go_on(&mut self) {
@@ -401,9 +411,11 @@ impl Migration {
             let reason = self.driver.reason.as_ref().map(ToString::to_string);
             tracing::info!(state = %self.driver.state, from = %before, reason, "driver state");
         }
-        match &self.driver.reason {
-            None => (self.waiting_since, self.last_logged.1) = (None, None),
-            Some(_) => self.waiting_since = self.waiting_since.or_else(|| Some(Instant::now())),
+        if self.driver.reason.is_none() {
+            self.waiting_since = None;
+            self.last_logged_reason = None;
+        } else if self.waiting_since.is_none() {
+            self.waiting_since = Some(Instant::now());
         }
         orders
     }
@@ -427,20 +439,11 @@ impl Migration {
                     Some(EpochDeadline { at: Instant::now() + self.options.finalize_after, epoch });
             }
             // If the dual writer has been asked to finalize already, it checks the flags itself at the last moment.
-            DriverEffect::CallOffFinalization => (self.finalization_deadline, self.retry) = (None, None),
-            DriverEffect::Report => {
-                let before = std::mem::replace(
-                    &mut self.last_logged,
-                    (self.driver.warnings.clone(), self.driver.reason.clone()),
-                );
-                for warning in self.last_logged.0.iter().filter(|warning| !before.0.contains(warning)) {
-                    tracing::warn!(state = %self.driver.state, warning, "the migration goes on");
-                }
-                if let Some(reason) = self.last_logged.1.as_ref().filter(|reason| before.1.as_ref() != Some(reason)) {
-                    // The first line says what is wrong. The status also has the details and the advice.
-                    tracing::warn!(state = %self.driver.state, reason = reason.to_string().lines().next(), "waiting");
-                }
+            DriverEffect::CallOffFinalization => {
+                self.finalization_deadline = None;
+                self.retry = None;
             }
+            DriverEffect::Report => self.log_warnings_and_reason(),
             DriverEffect::Finalize => {
                 self.retry = None;
                 self.finalizing = self.ask_to_finalize(epoch);
@@ -450,6 +453,23 @@ impl Migration {
                 *under_way = self.start_order(order).map(|work| RunningOrder { epoch, work });
             }
         }
+    }
+
+    /// Logs the driver's warnings and its reason for waiting, as far as they are new.
+    fn log_warnings_and_reason(&mut self) {
+        for warning in &self.driver.warnings {
+            if !self.last_logged_warnings.contains(warning) {
+                tracing::warn!(state = %self.driver.state, warning, "the migration goes on");
+            }
+        }
+        if let Some(reason) = &self.driver.reason
+            && self.last_logged_reason.as_ref() != Some(reason)
+        {
+            // The first line says what is wrong. The status also has the details and the advice.
+            tracing::warn!(state = %self.driver.state, reason = reason.to_string().lines().next(), "waiting");
+        }
+        self.last_logged_warnings.clone_from(&self.driver.warnings);
+        self.last_logged_reason.clone_from(&self.driver.reason);
     }
 
     /// Keeps what the driver does not need but the status shows.
@@ -488,8 +508,10 @@ impl Migration {
             return None;
         }
         self.store_position = Some(progress.acknowledged);
-        let news = progress.confirmed && self.driver.failure_kind.is_some();
-        news.then(|| DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
+        if !progress.confirmed || self.driver.failure_kind.is_none() {
+            return None;
+        }
+        Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
     }
 
     /// The brokers, or what is known of them, have changed: a driver that waits for them looks again at once.
@@ -536,17 +558,17 @@ impl Migration {
         let expected = order::expected_of_controllers(&self.shared.log.image(), leadership.id, &self.options);
         let peers = self.shared.voters.borrow().peers(&expected, own);
         if !own && peers.flags == PeerFlags::Nowhere {
-            let known = self.driver.decision == Some(DriverDecision::DualWriteToFinalize);
-            return if known {
-                self.retry_now_if(true)
-            } else {
-                Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsGone })
-            };
+            if self.driver.decision == Some(DriverDecision::DualWriteToFinalize) {
+                return self.retry_now_if(true);
+            }
+            return Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsGone });
         }
         let agreed = own && peers.flags == PeerFlags::Everywhere;
         let warnings = if agreed { Vec::new() } else { peers.disagreement(own, true) };
-        let news = warnings != self.driver.warnings;
-        news.then(|| DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsDiffer(warnings) })
+        if warnings == self.driver.warnings {
+            return None;
+        }
+        Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsDiffer(warnings) })
     }
 
     /// Makes the next attempt due at once, if one is planned.
@@ -555,8 +577,8 @@ impl Migration {
         retry.map(|retry| DriverAnswer { epoch: retry.epoch, event: DriverEvent::RetryDue })
     }
 
-    fn handle_request(&mut self, word: RunnerRequest) -> Option<DriverAnswer> {
-        match word {
+    fn handle_request(&mut self, request: RunnerRequest) -> Option<DriverAnswer> {
+        match request {
             RunnerRequest::TakeOver(order) => {
                 self.set_order(Some(order));
                 let resumes = self.driver.decision == Some(DriverDecision::ResumeCopy);
@@ -601,8 +623,10 @@ impl Migration {
     /// Records the operator's order to take over; `None` withdraws it.
     fn set_order(&mut self, order: Option<TakeoverOrder>) {
         if self.driver.permit != TakeoverPermit::NotNeeded {
-            self.driver.permit =
-                order.as_ref().map_or(TakeoverPermit::Missing, |order| TakeoverPermit::Given(order.epoch));
+            self.driver.permit = match &order {
+                Some(order) => TakeoverPermit::Given(order.epoch),
+                None => TakeoverPermit::Missing,
+            };
             self.shared.registry.set_order(order);
         }
     }
@@ -640,7 +664,10 @@ impl Migration {
         let guard = move |image: &MetadataImage| {
             let expected = order::expected_of_controllers(image, id, &migration_options);
             let peers = voters.borrow().peers(&expected, false);
-            let peers = (asked_by == RequestOrigin::Flags).then_some(&peers);
+            let peers = match asked_by {
+                RequestOrigin::Flags => Some(&peers),
+                RequestOrigin::Operator => None,
+            };
             blockers(image, brokers.borrow().known(), peers, options)
         };
         let projection = Arc::clone(&self.shared.projection);
@@ -667,8 +694,8 @@ impl Migration {
         // has taken it.
         let copied = image.zk_migration_state() == ZkMigrationState::Migration;
         let finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
-        let holds_role =
-            (self.driver.holds_role || copied) && self.driver.state != DriverState::ZkGoverned && !finalized;
+        let has_taken_role = self.driver.holds_role || copied;
+        let holds_role = has_taken_role && self.driver.state != DriverState::ZkGoverned && !finalized;
         let next_attempt = self.retry.map(|retry| retry.at);
         let waiting = self.driver.reason.clone().map(|reason| WaitCause {
             reason,
@@ -676,6 +703,7 @@ impl Migration {
             next_attempt,
         });
         let authority = self.authority();
+
         self.status.send_modify(|status| {
             status.authority = authority;
             status.state = self.driver.state;
@@ -687,12 +715,14 @@ impl Migration {
             status.leadership = self.driver.leadership;
             status.holds_role = holds_role;
             status.claimed = self.driver.claimed;
+
             status.reason.clone_from(&self.driver.reason);
             status.waiting = waiting;
             status.warnings.clone_from(&self.driver.warnings);
             status.blocked_by = self.driver.failure_kind;
             status.attempt = self.driver.attempt;
             status.finalizes_at = self.finalization_deadline.map(|deadline| deadline.at);
+
             status.copy = self.shared.copy.borrow().clone();
             status.sync.clone_from(&self.sync);
             status.dual_write = *self.shared.dual_write.borrow();
@@ -712,7 +742,7 @@ impl Migration {
         let shared = self.shared.clone();
         let options = &self.options;
         let leadership = self.driver.leadership?;
-        Some(match order {
+        let work: OrderFuture = match order {
             DriverEffect::Survey => shared.survey(claim, leadership, options, self.driver.attempt == 0),
             DriverEffect::BootstrapKRaft => shared.bootstrap(claim, leadership, options, ZkMigrationState::None),
             DriverEffect::BootstrapMigration => {
@@ -724,24 +754,28 @@ impl Migration {
             DriverEffect::Copy => shared.copy(claim, leadership),
             DriverEffect::Sync if shared.is_overruling() => shared.overrule(claim, leadership),
             DriverEffect::Sync => {
-                let telling = self.propagation.clone().zip(self.driver.claimed);
+                let propagation = self.propagation.clone();
+                let claimed = self.driver.claimed;
                 Box::pin(async move {
-                    let Some((telling, claimed)) = telling else { return shared.sync(claim, leadership).await };
+                    let Some(propagation) = propagation else { return shared.sync(claim, leadership).await };
+                    let Some(claimed) = claimed else { return shared.sync(claim, leadership).await };
                     // The log has everything, so brokers need not be without a controller until the comparison is
                     // finished.
                     if let Err(error) = shared.leave_out_producer_ids(leadership).await {
                         return (DriverEvent::Failed(error), claim);
                     }
-                    run_alongside(shared.sync(claim, leadership), telling.send_full_update(claimed)).await
+                    run_alongside(shared.sync(claim, leadership), propagation.send_full_update(claimed)).await
                 })
             }
             // Without a channel no broker is served, which the status shows.
             DriverEffect::TellBrokers => {
-                let telling = self.propagation.clone();
+                let propagation = self.propagation.clone();
                 let claimed = self.driver.claimed;
                 Box::pin(async move {
-                    if let (Some(telling), Some(claimed)) = (telling, claimed) {
-                        telling.send_full_update(claimed).await;
+                    if let Some(propagation) = propagation
+                        && let Some(claimed) = claimed
+                    {
+                        propagation.send_full_update(claimed).await;
                     }
                     (DriverEvent::BrokersTold, claim)
                 })
@@ -757,7 +791,8 @@ impl Migration {
             | DriverEffect::AnnounceFinalization
             | DriverEffect::CallOffFinalization
             | DriverEffect::Finalize => return None,
-        })
+        };
+        Some(work)
     }
 }
 

@@ -7,14 +7,14 @@ use std::time::Duration;
 use broker_registry::{ClaimReadiness, ControllerExpectations};
 use futures::future::BoxFuture;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::{NodeId, ProducerId};
+use metadata_core::id::{NodeId, Offset, ProducerId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership};
 use metadata_core::log::{AppendRequest, MetadataLog, RECORDS_PER_BATCH_MAX};
 use metadata_core::producer_ids::{PRODUCER_IDS_LEFT_OUT, ReservedRange};
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::{ClaimGrant, MetadataStore, StoreWriter, TransactionPart};
+use metadata_core::store::{ClaimGrant, MetadataStore, StoreWriter, SyncReport, TransactionPart};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::timeout;
 
@@ -120,10 +120,8 @@ impl OrderContext {
         let options = options.clone();
         let look_max = if first { FIRST_LOOK_MAX } else { Duration::MAX };
         Box::pin(async move {
-            (
-                event_or_failure(self.gather_facts(leadership, &options, look_max).await.map(DriverEvent::Surveyed)),
-                claim,
-            )
+            let facts = self.gather_facts(leadership, &options, look_max).await;
+            (event_or_failure(facts.map(DriverEvent::Surveyed)), claim)
         })
     }
 
@@ -138,12 +136,14 @@ impl OrderContext {
         let image = self.log.image();
         let log = LogFinding::of(&image);
         let own = options.migration_enable;
+
         let mut voters = self.voters.subscribe();
         // The flags of the others change nothing here, and these controllers may be gone for good.
         if !matches!(log, LogFinding::Post | LogFinding::Born) {
             WatchState::wait_for_first(&mut voters).await;
         }
         let peers = voters.borrow().peers(&expected_of_controllers(&image, leadership.id, options), own);
+
         let mut facts = DecisionFacts { log, has_own_flag: own, peers, marker: MarkerFinding::NotAsked, refusal: None };
         if facts.decision() == DriverDecision::LookAtZooKeeper {
             let expected = self.expected_store_content();
@@ -217,8 +217,10 @@ impl OrderContext {
                 return Ok(judged);
             }
             let facts = self.gather_facts(leadership, &options, Duration::MAX).await?;
-            let still = facts.decision() == DriverDecision::WaitForBrokers;
-            Ok(if still { DriverEvent::Rehearsed } else { DriverEvent::Surveyed(facts) })
+            if facts.decision() != DriverDecision::WaitForBrokers {
+                return Ok(DriverEvent::Surveyed(facts));
+            }
+            Ok(DriverEvent::Rehearsed)
         };
         Box::pin(async move { (event_or_failure(rehearsing.await), claim) })
     }
@@ -254,6 +256,7 @@ impl OrderContext {
         let expected = self.expected_store_content();
         let mut claimed = self.store.claim(&leadership, &expected).await?;
         check_claim_follow_up(&expected, claimed.next)?;
+
         let mut image = None;
         if claimed.next == ClaimFollowUp::Resume && *self.full_sync_requested.borrow() {
             claimed.next = ClaimFollowUp::FullSync;
@@ -272,6 +275,7 @@ impl OrderContext {
                 claimed.batch_end = None;
             }
         }
+
         let overrules = matches!(expected, ExpectedContent::LogOverruling(_));
         let base = if overrules { rebuild_image_at(&*self.log, claimed.position).await? } else { None };
         let mut writer = self.store.open_writer(claimed).await?;
@@ -313,39 +317,43 @@ impl OrderContext {
     /// The order to make ZooKeeper equal to the image.
     pub(super) fn sync(self, mut claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
-            let synced = async {
-                let writer = claim.writer.as_deref_mut().ok_or_else(no_claim)?;
-                let mut written = 0;
-                let mut deleted = 0;
-                for _ in 0..SYNC_ATTEMPTS_MAX {
-                    let now = self.read_image_of(leadership).await?;
-                    // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
-                    // next attempt needs the base again.
-                    self.log.hold(claim.base.as_ref().unwrap_or(&now).position().end_offset);
-                    let mut report = match self.is_overruling() {
-                        true => writer.overrule(&now, claim.base.as_ref()).await?,
-                        false => writer.full_sync(&now).await?,
-                    };
-                    let ahead = std::mem::take(&mut report.ahead);
-                    written += report.written;
-                    deleted += report.deleted;
-                    if ahead.is_empty() {
-                        self.full_sync_requested.send_replace(false);
-                        self.acknowledged.keep(now.clone());
-                        claim.image = Some(now);
-                        claim.base = None;
-                        report.written = written;
-                        report.deleted = deleted;
-                        return Ok(DriverEvent::Synced(report));
-                    }
-                    self.append_zookeeper_changes(ahead, &now, leadership).await?;
-                }
-                let message = "others kept changing ZooKeeper while it was being synced";
-                Err(Error::not_applied(ErrorKind::Unavailable, message))
-            };
-            let synced = synced.await;
-            (event_or_failure(synced), claim)
+            let synced = self.sync_zookeeper(&mut claim, leadership).await;
+            (event_or_failure(synced.map(DriverEvent::Synced)), claim)
         })
+    }
+
+    /// Syncs, and takes over what others have changed in ZooKeeper, until a sync finds no such change.
+    async fn sync_zookeeper(&self, claim: &mut ClaimState, leadership: KraftLeadership) -> Result<SyncReport> {
+        let writer = claim.writer.as_deref_mut().ok_or_else(no_claim)?;
+        let mut written = 0;
+        let mut deleted = 0;
+        for _ in 0..SYNC_ATTEMPTS_MAX {
+            let image = self.read_image_of(leadership).await?;
+            // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
+            // next attempt needs the base again.
+            self.log.hold(claim.base.as_ref().unwrap_or(&image).position().end_offset);
+            let mut report = if self.is_overruling() {
+                writer.overrule(&image, claim.base.as_ref()).await?
+            } else {
+                writer.full_sync(&image).await?
+            };
+            written += report.written;
+            deleted += report.deleted;
+
+            let ahead = std::mem::take(&mut report.ahead);
+            if ahead.is_empty() {
+                self.full_sync_requested.send_replace(false);
+                self.acknowledged.keep(image.clone());
+                claim.image = Some(image);
+                claim.base = None;
+                report.written = written;
+                report.deleted = deleted;
+                return Ok(report);
+            }
+            self.append_zookeeper_changes(ahead, &image, leadership).await?;
+        }
+        let message = "others kept changing ZooKeeper while it was being synced";
+        Err(Error::not_applied(ErrorKind::Unavailable, message))
     }
 
     /// The sync that follows a claim with the operator's permission. Brokers are sent nothing before its end, and the
@@ -382,31 +390,47 @@ impl OrderContext {
             shared_settings::is_of_brokers_or_leaders(record)
                 || !has_ids && matches!(record.record, MetadataRecord::ProducerIds(_))
         };
+
         for records in shared_settings::split_into_appends(ahead) {
-            loop {
-                let expected = Some(end);
-                let records = records.clone();
-                let append = AppendRequest { epoch: leadership.epoch, expected, txn: TransactionPart::None, records };
-                match self.log.append(append).await {
-                    Ok(appended) => {
-                        end = appended.end_offset;
-                        break;
-                    }
-                    Err(error) if error.kind() == ErrorKind::Conflict => {
-                        // The record that came first may not be applied yet.
-                        self.log.end().await?;
-                        let since = self.log.read(end, RECORDS_PER_BATCH_MAX).await?;
-                        let mut records = since.iter().flat_map(|batch| batch.records.iter());
-                        match since.last().filter(|_| records.all(is_unrelated)) {
-                            Some(last) => end = last.end_offset,
-                            None => return Ok(()),
-                        }
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
+            let Some(new_end) = self.append_past_unrelated(&records, end, leadership, is_unrelated).await? else {
+                break;
+            };
+            end = new_end;
         }
         Ok(())
+    }
+
+    /// Appends `records` at `end`, or later if only unrelated records came first. Returns the log's new end (exclusive), or `None`
+    /// if it has appended nothing.
+    async fn append_past_unrelated(
+        &self,
+        records: &[VersionedRecord],
+        mut end: Offset,
+        leadership: KraftLeadership,
+        is_unrelated: impl Fn(&VersionedRecord) -> bool,
+    ) -> Result<Option<Offset>> {
+        loop {
+            let append = AppendRequest {
+                epoch: leadership.epoch,
+                expected: Some(end),
+                txn: TransactionPart::None,
+                records: records.to_vec(),
+            };
+            match self.log.append(append).await {
+                Ok(appended) => return Ok(Some(appended.end_offset)),
+                Err(error) if error.kind() == ErrorKind::Conflict => {}
+                Err(error) => return Err(error),
+            }
+
+            // The record that came first may not be applied yet.
+            self.log.end().await?;
+            let since = self.log.read(end, RECORDS_PER_BATCH_MAX).await?;
+            let Some(last) = since.last() else { return Ok(None) };
+            if !since.iter().flat_map(|batch| batch.records.iter()).all(&is_unrelated) {
+                return Ok(None);
+            }
+            end = last.end_offset;
+        }
     }
 
     /// The order to dual-write from the claim's image on, and to serve `requests`.
@@ -418,7 +442,7 @@ impl OrderContext {
         requests: mpsc::Receiver<DualWriteRequest>,
     ) -> OrderFuture {
         Box::pin(async move {
-            let (Some(writer), Some(image)) = (claim.writer, claim.image) else {
+            let ClaimState { writer: Some(writer), image: Some(image), .. } = claim else {
                 return (DriverEvent::Failed(no_claim()), ClaimState::default());
             };
             let epoch = leadership.epoch;

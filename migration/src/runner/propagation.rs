@@ -75,7 +75,7 @@ impl PropagationHandle {
         sources: PropagationSources,
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
-        let (done, told) = watch::channel(0);
+        let (done, propagated) = watch::channel(0);
         let claims = acting.subscribe();
         let deleted_topics = sources.deleted_topics.clone();
         let work = async move {
@@ -88,7 +88,7 @@ impl PropagationHandle {
                 () = find_stray_replicas(&deleted_topics, &*channel, &listener) => {}
             }
         };
-        (Self { acting, claims: Arc::default(), last_propagated_claim: told }, Box::pin(work))
+        (Self { acting, claims: Arc::default(), last_propagated_claim: propagated }, Box::pin(work))
     }
 
     /// Sends every broker everything, or all that it lacks, once for each claim. Returns once it is queued for every
@@ -103,7 +103,7 @@ impl PropagationHandle {
             self.acting.send_replace(Some((controller, number)));
         }
         // It ends only with the log, whose error is reported elsewhere.
-        let _ = self.last_propagated_claim.wait_for(|told| *told >= number).await;
+        let _ = self.last_propagated_claim.wait_for(|propagated| *propagated >= number).await;
     }
 
     /// Another controller serves the brokers now, or none.
@@ -131,7 +131,7 @@ impl PropagationSources {
             return InheritedProgress::default();
         };
         match tokio::time::timeout(READ_WITHIN, InheritedProgress::read(log, taken)).await {
-            Ok(Ok(before)) => before,
+            Ok(Ok(inherited)) => inherited,
             Ok(Err(error)) => {
                 let error = crate::failure::chain(&error);
                 tracing::warn!(error, "brokers are sent everything, not only what they lack");
@@ -154,11 +154,13 @@ impl PropagationSources {
 
     /// Notes which deletions brokers have answered. Returns whether any is still waited for.
     fn confirm_deletions(&self, propagator: &MetadataPropagator, channel: &dyn BrokerChannel) -> bool {
-        self.deleted_topics.awaits_answers() && {
-            self.deleted_topics
-                .confirm(propagator.answered_progress(&channel.taken()).map(|(to, up_to)| (to.id, up_to.end)));
-            self.deleted_topics.awaits_answers()
+        if !self.deleted_topics.awaits_answers() {
+            return false;
         }
+        let taken = channel.taken();
+        let answers = propagator.answered_progress(&taken).map(|(receiver, progress)| (receiver.id, progress.end));
+        self.deleted_topics.confirm(answers);
+        self.deleted_topics.awaits_answers()
     }
 
     fn announce(&self, propagator: &mut MetadataPropagator, controller: ActingController, channel: &dyn BrokerChannel) {
@@ -185,19 +187,19 @@ async fn run_propagation(
     channel: Arc<dyn BrokerChannel>,
     propagator_of: impl Fn(ActingController) -> MetadataPropagator,
     mut acting: watch::Receiver<ActiveClaim>,
-    told: watch::Sender<u64>,
+    propagated: watch::Sender<u64>,
     mut sources: PropagationSources,
 ) {
     let mut announces = tokio::time::interval(ANNOUNCED_EVERY);
     announces.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut telling: Option<(MetadataPropagator, u64)> = None;
+    let mut serving: Option<(MetadataPropagator, u64)> = None;
     // When busy brokers are to be sent what they lack.
     let mut resume_at: Option<Instant> = None;
     let mut departures = ReplicaDepartures::default();
     loop {
         let now = *acting.borrow_and_update();
         let Some((controller, number)) = now else {
-            if let Some((mut propagator, _)) = telling.take() {
+            if let Some((mut propagator, _)) = serving.take() {
                 departures = std::mem::take(propagator.departures_mut());
                 propagator.end(&*channel).await;
             }
@@ -208,18 +210,21 @@ async fn run_propagation(
             }
             continue;
         };
-        if telling.is_none() {
+
+        if serving.is_none() {
             sources.catch_up(&*log, &mut departures).await;
-            let before = sources.read_inherited_progress(&*log, controller).await;
+            let inherited = sources.read_inherited_progress(&*log, controller).await;
             let departures = std::mem::take(&mut departures);
-            let mut propagator = propagator_of(controller).with_departures(departures).with_inherited_progress(before);
+            let mut propagator =
+                propagator_of(controller).with_departures(departures).with_inherited_progress(inherited);
             // A failure here is made up for below.
             if propagator.send_greetings(&*channel, &log.image()).await.unwrap_or(true) {
                 sources.wait_for_elections(controller.kraft_epoch).await;
             }
-            telling = Some((propagator, number));
+            serving = Some((propagator, number));
         }
-        let Some((propagator, claim)) = &mut telling else { continue };
+
+        let Some((propagator, claim)) = &mut serving else { continue };
         if *claim != number {
             propagator.note_claim(controller);
             *claim = number;
@@ -230,6 +235,7 @@ async fn run_propagation(
         let image = log.image();
         follow_history(&*log, &image, propagator.departures_mut(), &sources.deleted_topics).await;
         sources.disclosure.disclose(&image).await;
+
         let end = image.position().end_offset;
         let began = Instant::now();
         if resume_at.is_some_and(|at| at <= began) {
@@ -238,7 +244,7 @@ async fn run_propagation(
         }
         match propagator.propagate(&*channel, &image).await {
             Ok(done) => {
-                told.send_replace(number);
+                propagated.send_replace(number);
                 let pause = (began.elapsed() * RESUME_DELAY_FACTOR).clamp(RESUME_DELAY_MIN, RESUME_DELAY_MAX);
                 resume_at = if done.waiting > 0 { resume_at.or(Some(Instant::now() + pause)) } else { None };
             }

@@ -57,8 +57,11 @@ struct LeaderSessions {
 }
 
 impl BrokerRegistry {
-    /// `troubles` are those of the channel to the brokers, if there is one.
-    pub(super) fn new(options: &MigrationOptions, troubles: Option<watch::Receiver<BTreeMap<NodeId, String>>>) -> Self {
+    /// `delivery_failures` are those of the channel to the brokers, if there is one.
+    pub(super) fn new(
+        options: &MigrationOptions,
+        delivery_failures: Option<watch::Receiver<BTreeMap<NodeId, String>>>,
+    ) -> Self {
         let settings = RegistrySettings {
             cluster_id: options.cluster_id.clone(),
             metadata_version: options.metadata_version,
@@ -82,9 +85,9 @@ impl BrokerRegistry {
             present: Arc::new(watch::Sender::new(None)),
             assigned: Arc::default(),
             service: options.service,
-            has_channel: troubles.is_some(),
+            has_channel: delivery_failures.is_some(),
             order: Arc::default(),
-            delivery_failures: troubles.unwrap_or_else(|| watch::channel(BTreeMap::new()).1),
+            delivery_failures: delivery_failures.unwrap_or_else(|| watch::channel(BTreeMap::new()).1),
         }
     }
 
@@ -95,11 +98,11 @@ impl BrokerRegistry {
 
     /// Records this controller's current leadership. Returns whether it is a new one, which has sessions of its own.
     pub(super) fn set_leadership(&self, leadership: Option<KraftLeadership>) -> bool {
-        let mut led = self.leader_sessions.lock();
-        if led.as_ref().map(|led| led.leadership) == leadership {
+        let mut leader = self.leader_sessions.lock();
+        if leader.as_ref().map(|leader| leader.leadership) == leadership {
             return false;
         }
-        *led = leadership.map(|leadership| LeaderSessions {
+        *leader = leadership.map(|leadership| LeaderSessions {
             leadership,
             sessions: watch::Sender::new(BrokerSessions::new()),
             probes: BTreeMap::new(),
@@ -110,8 +113,8 @@ impl BrokerRegistry {
     /// Changes the sessions of the present leadership. Changes are serialized, so that none is lost. `None` if this
     /// controller does not lead.
     pub(super) fn change_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions) -> T) -> Option<T> {
-        let led = self.leader_sessions.lock();
-        let sender = &led.as_ref()?.sessions;
+        let leader = self.leader_sessions.lock();
+        let sender = &leader.as_ref()?.sessions;
         let mut sessions = sender.borrow().clone();
         let answer = change(&mut sessions);
         // A broker that is refused repeatedly causes no wake-up.
@@ -126,8 +129,11 @@ impl BrokerRegistry {
     /// The sessions of the present leadership, to read or to wait on. Without a leadership there are none, and never
     /// will be.
     pub(super) fn sessions(&self) -> watch::Receiver<BrokerSessions> {
-        let led = self.leader_sessions.lock();
-        led.as_ref().map_or_else(|| watch::channel(BrokerSessions::new()).1, |led| led.sessions.subscribe())
+        let leader = self.leader_sessions.lock();
+        match leader.as_ref() {
+            Some(leader) => leader.sessions.subscribe(),
+            None => watch::channel(BrokerSessions::new()).1,
+        }
     }
 
     /// Records the brokers in `/brokers/ids`, or the failure to read them. Returns whether anything has changed.
@@ -197,16 +203,19 @@ impl BrokerRegistry {
 
     /// Takes the results of a probe of these brokers.
     pub(super) fn record_probes(&self, receivers: &[RequestReceiver], mut results: BTreeMap<NodeId, ProbeResult>) {
-        if let Some(led) = self.leader_sessions.lock().as_mut() {
-            led.probes
-                .extend(receivers.iter().filter_map(|it| Some((it.id, (it.incarnation_id, results.remove(&it.id)?)))));
+        if let Some(leader) = self.leader_sessions.lock().as_mut() {
+            for receiver in receivers {
+                if let Some(result) = results.remove(&receiver.id) {
+                    leader.probes.insert(receiver.id, (receiver.incarnation_id, result));
+                }
+            }
         }
     }
 
     /// Forgets every result that could let the claim go on.
     pub(super) fn expire_probes(&self) {
-        if let Some(led) = self.leader_sessions.lock().as_mut() {
-            led.probes.retain(|_, (_, result)| matches!(result, ProbeResult::Failed(_)));
+        if let Some(leader) = self.leader_sessions.lock().as_mut() {
+            leader.probes.retain(|_, (_, result)| matches!(result, ProbeResult::Failed(_)));
         }
     }
 
@@ -237,11 +246,11 @@ impl BrokerRegistry {
 
     /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.
     fn probes_and_left_out(&self, image: &MetadataImage) -> (BTreeMap<NodeId, ProbeResult>, BTreeSet<NodeId>) {
-        let led = self.leader_sessions.lock();
-        let Some(led) = led.as_ref() else { return Default::default() };
-        let is_registered = |id, run| image.cluster().broker(id).is_some_and(|it| it.incarnation_id == run);
-        let probes = led.probes.iter().filter(|(id, (run, _))| is_registered(**id, *run));
-        let order = self.order.borrow().clone().filter(|order| order.epoch == led.leadership.epoch);
+        let leader = self.leader_sessions.lock();
+        let Some(leader) = leader.as_ref() else { return Default::default() };
+        let is_registered = |id, run| image.cluster().broker(id).is_some_and(|broker| broker.incarnation_id == run);
+        let probes = leader.probes.iter().filter(|(id, (run, _))| is_registered(**id, *run));
+        let order = self.order.borrow().clone().filter(|order| order.epoch == leader.leadership.epoch);
         (
             probes.map(|(id, (_, result))| (*id, result.clone())).collect(),
             order.map(|order| order.excluded_brokers).unwrap_or_default(),
@@ -303,7 +312,10 @@ impl RunningRegistrar {
             Some(decision) => concerns_brokers(decision, served),
             None => served && driver.failure_kind.is_some() && registers_without_decision(finding),
         };
-        let leadership = driver.leadership.filter(|_| concerned)?;
+        if !concerned {
+            return None;
+        }
+        let leadership = driver.leadership?;
         match running {
             Some(running) if running.leadership == leadership => Some(running),
             _ if registers_in(finding, served) => Some(Self::start(Arc::clone(log), leadership, registry)),

@@ -67,7 +67,10 @@ impl WatchState<VoterAnnouncements> {
     /// The voters other than this one, judged for entering the migration (`own`) or for leaving it. If they are
     /// unknown, they count as disagreeing.
     pub(super) fn peers(&self, expected: &ControllerExpectations, own: bool) -> PeerSummary {
-        self.known().map_or_else(PeerSummary::unknown, |voters| PeerSummary::of(voters, expected, own))
+        match self.known() {
+            Some(voters) => PeerSummary::of(voters, expected, own),
+            None => PeerSummary::unknown(),
+        }
     }
 
     /// Waits for the first report or failure, but not for long, because a decision can be made without it.

@@ -360,7 +360,9 @@ impl StoreProjection for FakeProjection {
         }
         let mut comparison = self.0.compare(image, differences_max).await?;
         if take(&self.1.differing) {
-            comparison.families.values_mut().for_each(|counts| counts.divergent = 1);
+            for counts in comparison.families.values_mut() {
+                counts.divergent = 1;
+            }
         }
         self.1.comparing.subscribe().wait_for(|comparing| *comparing).await.expect("the sender is ours");
         Ok(comparison)

@@ -79,7 +79,9 @@ impl Cluster {
 
     pub(crate) fn deliver_all(&self) {
         let ids: Vec<NodeId> = self.inner().queues.keys().copied().collect();
-        ids.into_iter().for_each(|id| self.deliver(id, usize::MAX));
+        for id in ids {
+            self.deliver(id, usize::MAX);
+        }
     }
 
     /// The controller dies, and all queues with it.

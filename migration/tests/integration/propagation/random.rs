@@ -267,7 +267,9 @@ proptest! {
                         claims += 1;
                         cluster.dies();
                         let mut before = InheritedProgress::of(announced.clone());
-                        images.iter().for_each(|image| before.follow(image));
+                        for image in &images {
+                            before.follow(image);
+                        }
                         propagator = MetadataPropagator::new(controller(claims), "PLAINTEXT").with_inherited_progress(before);
                     }
                     ClusterEvent::Claimed => {

@@ -246,7 +246,9 @@ fn the_next_controller_greets_brokers_and_tells_them_only_what_they_lack() {
     // Broker 2 has restarted since, and nothing was announced about broker 3.
     let mut known =
         InheritedProgress::of([(NodeId(1), took(BrokerEpoch(1))), (NodeId(2), took(BrokerEpoch(99)))].into());
-    [&before, &now].into_iter().for_each(|image| known.follow(image));
+    for image in [&before, &now] {
+        known.follow(image);
+    }
     let mut propagator = MetadataPropagator::new(controller(8), "PLAINTEXT").with_inherited_progress(known);
     let told = lines(&plan(&mut propagator, &now));
     let to = |id: &str| told.iter().filter(|line| line.starts_with(id)).cloned().collect::<Vec<_>>();
@@ -719,7 +721,9 @@ async fn what_changes_while_a_broker_is_slow_is_told_as_one_change() {
     propagator.propagate(&cluster, &image).await.expect("nothing fails");
     // Broker 1 takes nothing, the others take everything.
     for turn in 0..10 {
-        nodes(&[2, 3, 5]).into_iter().for_each(|id| cluster.deliver(id, usize::MAX));
+        for id in nodes(&[2, 3, 5]) {
+            cluster.deliver(id, usize::MAX);
+        }
         image = apply(&image, &[change(1, 0, |c| c.leader = NodeId(1 + turn % 2))]);
         cluster.becomes(&image);
         let done = propagator.propagate(&cluster, &image).await.expect("a slow broker is not a failure");
