@@ -50,13 +50,13 @@ pub(crate) fn locate_follower(
     if offset >= start && snapshots.contains(&SnapshotId { end_offset: offset, epoch }) {
         return FollowerPosition::Within;
     }
-    match end_of_epoch(extent, epoch) {
-        Some((epoch, end_offset)) => FollowerPosition::Diverging { epoch, end_offset },
-        // All of our epochs are newer than the follower's last one, so none of its records are ours.
-        None => newest.map_or(
-            FollowerPosition::Diverging { epoch: KRaftLeaderEpoch(0), end_offset: Offset::ZERO },
-            FollowerPosition::Behind,
-        ),
+    if let Some((epoch, end_offset)) = end_of_epoch(extent, epoch) {
+        return FollowerPosition::Diverging { epoch, end_offset };
+    }
+    // All of our epochs are newer than the follower's last one, so none of its records are ours.
+    match newest {
+        Some(newest) => FollowerPosition::Behind(newest),
+        None => FollowerPosition::Diverging { epoch: KRaftLeaderEpoch(0), end_offset: Offset::ZERO },
     }
 }
 
@@ -64,7 +64,11 @@ pub(crate) fn locate_follower(
 fn end_of_epoch(extent: &LogExtent, epoch: KRaftLeaderEpoch) -> Option<(KRaftLeaderEpoch, Offset)> {
     let newer = extent.epochs.partition_point(|(ours, _)| *ours <= epoch);
     let (ours, _) = extent.epochs.get(newer.checked_sub(1)?)?;
-    Some((*ours, extent.epochs.get(newer).map_or(extent.end_offset, |(_, start)| *start)))
+    let end = match extent.epochs.get(newer) {
+        Some((_, start_of_next)) => *start_of_next,
+        None => extent.end_offset,
+    };
+    Some((*ours, end))
 }
 
 #[cfg(test)]

@@ -50,6 +50,7 @@ pub(crate) fn format(
             layout.root().display()
         ));
     }
+
     disk.create_dir(layout.root())?;
     let _lock = DirectoryLock::acquire(&layout.lock())?;
     let path = layout.meta_properties();
@@ -60,6 +61,7 @@ pub(crate) fn format(
         let partition = layout.partition();
         return refuse(format!("{} already contains a log; use an empty data directory", partition.display()));
     }
+
     disk.create_dir(&layout.partition())?;
     disk.create_dir(&layout.raft())?;
     write_bootstrap(disk, layout, metadata_version)?;

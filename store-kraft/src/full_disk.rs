@@ -65,6 +65,7 @@ async fn append_until_full(disk: FileSystem, dir: &Path) -> ReportedFailure {
             return ReportedFailure { acknowledged: none, attempted: none, error };
         }
     };
+
     let mut acknowledged = none;
     let epoch = log.extent().epochs.last().unwrap().0;
     let (attempted, error) = loop {
@@ -131,6 +132,7 @@ async fn a_snapshot_without_room_is_refused_by_file_and_the_log_goes_on() {
             records: (0..20).map(|number| config(expected + number)).collect(),
         })
     };
+
     append(1).await.unwrap();
     let error = log.take_snapshot().await.unwrap_err();
     assert!(error.to_string().contains(".checkpoint.part") && error.to_string().contains("make room"), "{error}");
@@ -175,6 +177,7 @@ pub(crate) fn three_voters(dir: &Path) -> BTreeMap<NodeId, KraftLogOptions> {
         let port = free.find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap();
         format!("127.0.0.1:{port}")
     };
+
     let voters: BTreeMap<_, _> = ids.map(|id| (id, address())).into();
     let opened = ids.map(|id| {
         let data_dir = dir.join(id.to_string());
@@ -215,7 +218,8 @@ async fn a_voter_with_a_full_disk_stops_and_the_others_go_on() {
         while members[&full].1.wait_for_leadership(None).await.is_ok() {
             let Some(leader) = leads(&members) else { continue };
             let log = &members[&leader].1;
-            let (Some(epoch), expected) = (log.active(), log.extent().end_offset) else { continue };
+            let Some(epoch) = log.active() else { continue };
+            let expected = log.extent().end_offset;
             number += 1;
             let append = AppendRequest {
                 epoch,

@@ -254,6 +254,7 @@ impl KraftLog {
             let message = format!("a migration needs metadata version {least} or later, not {metadata_version}");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
+
         let mut records = bootstrap_records(metadata_version);
         if metadata_version.supports_zk_migration_state() {
             records.push(VersionedRecord::new(state.to_record(), 0));
@@ -287,33 +288,39 @@ impl KraftLog {
     pub fn quorum(&self) -> QuorumStatus {
         let LeaderAndEpoch { leader, epoch, .. } = *self.leadership.borrow();
         let members = self.members.borrow().clone();
-        let mut news = self.peers.as_ref().map(|peers| peers.roster.describe_members()).unwrap_or_default();
+        let mut peer_statuses = self.peers.as_ref().map(|peers| peers.roster.describe_members()).unwrap_or_default();
         let own = self.options.node_id;
+
         let described = members.all.iter().map(|(id, member)| {
-            let heard = if *id == own { None } else { news.remove(id).flatten() };
-            let announced = heard.as_ref().and_then(|heard| heard.announced.as_ref());
             let known = self.peers.as_ref().and_then(|peers| peers.roster.directory_of(*id));
-            QuorumMember {
+            let mut described = QuorumMember {
                 id: *id,
                 address: member.address.clone(),
                 directory_id: member.directory_id.or(known),
                 voter: members.voters.contains(id),
-                end_offset: match *id == own {
-                    true => Some(self.extent().end_offset),
-                    false => announced.map(|announced| announced.position().end_offset),
-                },
-                silent: if *id == own { Some(Duration::ZERO) } else { heard.as_ref().map(|heard| heard.silent) },
-                announcement: match *id == own {
-                    true => Some(self.announcement.now()),
-                    false => announced.and_then(|announced| announced.announcement()),
-                },
+                end_offset: None,
+                silent: None,
+                announcement: None,
+            };
+            if *id == own {
+                described.end_offset = Some(self.extent().end_offset);
+                described.silent = Some(Duration::ZERO);
+                described.announcement = Some(self.announcement.now());
+            } else if let Some(heard) = peer_statuses.remove(id).flatten() {
+                described.end_offset = heard.announced.as_ref().map(|announced| announced.position().end_offset);
+                described.silent = Some(heard.silent);
+                described.announcement = heard.announced.as_ref().and_then(PeerAnnouncement::announcement);
             }
+            described
         });
         let members = described.collect::<Vec<_>>();
+
         let metrics = self.raft.metrics().borrow_watched().clone();
-        let confirmed = confirmation_age(&metrics).filter(|_| members.iter().filter(|it| it.voter).count() > 1);
+        let voter_count = members.iter().filter(|member| member.voter).count();
+        let confirmed = if voter_count > 1 { confirmation_age(&metrics) } else { None };
         // Before the first election openraft has a vote for this member, which it has never cast.
-        let voted_for = (metrics.vote.leader_id.term > 0).then(|| node_id(metrics.vote.leader_id.voted_for));
+        let vote = &metrics.vote.leader_id;
+        let voted_for = if vote.term > 0 { Some(node_id(vote.voted_for)) } else { None };
         QuorumStatus { own, leader, epoch, voted_for, members, confirmed }
     }
 
@@ -566,12 +573,14 @@ impl KraftLog {
         // Without a sender, the proposer ends once all appends are answered.
         self.appends.lock().take();
         let _ = proposer.await;
+
         let stopped_before = self.health.stopped();
         self.health.stop(ErrorKind::Unavailable, "it was shut down");
         let _ = self.raft.shutdown().await;
         for task in &self.tasks {
             task.end();
         }
+
         // A snapshot in progress is completed, and no other is started.
         let _building = self.machine.building.lock().await;
         let closed = self.machine.close().await;
@@ -661,9 +670,8 @@ impl MetadataLog for KraftLog {
             Err(error) => return WriteReceipt::refused(error),
         };
         let (answer, answered) = oneshot::channel();
-        if let Err(error) =
-            self.submit(ProposerMessage::Append(QueuedAppend { epoch, records, batch, since: Instant::now(), answer }))
-        {
+        let queued = QueuedAppend { epoch, records, batch, since: Instant::now(), answer };
+        if let Err(error) = self.submit(ProposerMessage::Append(queued)) {
             return WriteReceipt::refused(error);
         }
         let health = self.health.clone();
@@ -677,11 +685,11 @@ impl MetadataLog for KraftLog {
         if self.leadership.borrow().active {
             let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
             confirmed.map_err(|error| {
-                let unconfirmed = || {
-                    let message = format!("this controller can't confirm that it still leads: {error}");
-                    Error::not_applied(ErrorKind::Unavailable, message)
-                };
-                self.health.stopped().map_or_else(unconfirmed, |stopped| stopped.error(WriteOutcome::NotApplied))
+                if let Some(stopped) = self.health.stopped() {
+                    return stopped.error(WriteOutcome::NotApplied);
+                }
+                let message = format!("this controller can't confirm that it still leads: {error}");
+                Error::not_applied(ErrorKind::Unavailable, message)
             })?;
         }
         Ok(self.image().position())

@@ -116,9 +116,12 @@ pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<(
         Some(peers) => Some((listen(peers).await?, security(peers)?)),
         None => None,
     };
-    let on_disk = disk.clone();
-    let of = options.clone();
-    let found = tokio::task::spawn_blocking(move || recover_directory(&on_disk, &of)).await.map_err(unavailable)?;
+    let recover = {
+        let disk = disk.clone();
+        let options = options.clone();
+        move || recover_directory(&disk, &options)
+    };
+    let found = tokio::task::spawn_blocking(recover).await.map_err(unavailable)?;
     let found = found.map_err(|error| add_rebuild_advice(error, &options))?;
     start(disk, options, listener, found).await
 }
@@ -132,7 +135,10 @@ fn add_rebuild_advice(error: Error, options: &KraftLogOptions) -> Error {
     let id = options.node_id;
     let dir = options.data_dir.display();
     let damage = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<FileDamage>());
-    let what = damage.map_or_else(|| error.to_string(), ToString::to_string);
+    let what = match damage {
+        Some(damage) => damage.to_string(),
+        None => error.to_string(),
+    };
     let message = format!(
         "{what}; the other controllers go on without this one. To rebuild it, remove controller {id} from the quorum, set \
          {dir} aside, start the controller on a new data directory so that it waits to be added, and add it. Do not put an \
@@ -172,10 +178,12 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
     if !path.is_file() {
         return Err(not_formatted());
     }
+
     let lock = Arc::new(DirectoryLock::acquire(&layout.lock())?);
     let properties = MetaProperties::read(&path)?.ok_or_else(not_formatted)?;
     properties.check_owner(&path, options.node_id, &options.cluster_id)?;
     refuse_anothers_log(&layout)?;
+
     for dir in [layout.partition(), layout.raft()] {
         disk.create_dir(&dir)?;
         remove_unfinished(disk, &dir)?;
@@ -211,6 +219,7 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
     if let Some(snapshot) = &sidecar.snapshot {
         recovery.rebuilt_snapshot = rebuild_if_damaged(disk, &layout, &log, snapshot.id())?;
     }
+
     let cache = open_cache(options, &layout, &lock, &mut recovery);
     let images = rebuild_images(&layout, &sidecar, &log, cache.as_deref(), &mut recovery).inspect_err(|_| {
         // The cache's thread keeps the directory locked.
@@ -218,6 +227,7 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
             cache.close();
         }
     })?;
+
     let directory_id = match properties.directory_id {
         Some(id) => id,
         None => {
@@ -286,7 +296,10 @@ pub(crate) fn check_reaches_applied(
     match sidecar.applied {
         Some(_) if installed => Ok(()),
         Some(applied) if last.is_none_or(|last| last < applied.index) => {
-            let last = last.map_or_else(|| "it is empty".to_owned(), |last| format!("it ends with entry {last}"));
+            let last = match last {
+                Some(last) => format!("it ends with entry {last}"),
+                None => "it is empty".to_owned(),
+            };
             let reason = format!("entry {} of Raft's log was applied, but {last}", applied.index);
             Err(FileDamage { file: layout.raft(), position: 0, offset: None, reason }.into())
         }
@@ -482,20 +495,23 @@ async fn start(
         Ok(config) => Arc::new(config),
         Err(error) => return Err(threads.end(error).await),
     };
+
     let peer_setup = match listener {
         None => None,
         Some(listener) => match set_up_peers(&disk, &options, &layout, directory_id, listener).await {
-            Ok(meeting) => Some(meeting),
+            Ok(setup) => Some(setup),
             Err(error) => return Err(threads.end(error).await),
         },
     };
+
     let (raft_log, thread) = match RaftLogStore::start(raft_log, health.clone(), Arc::clone(&lock)) {
         Ok(started) => started,
         Err(error) => return Err(threads.end(unavailable(error)).await),
     };
     threads.raft_log = Some(thread);
+
     // The log's id is the one that was committed, not one that was only written here.
-    let decided_name = decided_members.log_id();
+    let committed_log_id = decided_members.log_id();
     let durable = watch::Sender::new(sidecar.applied.map(|applied| applied.index));
     let raft_log = raft_log.with_purge_limit(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
@@ -503,6 +519,7 @@ async fn start(
     let state = StateMachine::new(sidecar, log, images, raft_log.table());
     let view = watch::Sender::new(AppliedView::default());
     let view_receiver = view.subscribe();
+
     let limits = MachineLimits {
         sidecar_every: options.sidecar_every,
         snapshot_every: options.snapshot_every,
@@ -510,20 +527,19 @@ async fn start(
         hold: options.hold_bytes,
     };
     let recent = Arc::new(RecentImages::default());
-    let layout_there = layout.clone();
-    let recent_there = Arc::clone(&recent);
     let parts = MachineParts {
         state,
         disk,
-        layout: layout_there,
+        layout: layout.clone(),
         limits,
         view,
         watermark: watermark.clone(),
-        recent: recent_there,
+        recent: Arc::clone(&recent),
         health: health.clone(),
         durable,
         lock,
     };
+
     let (machine, thread) = match MachineHandle::start(parts) {
         Ok(started) => started,
         Err(error) => {
@@ -532,15 +548,19 @@ async fn start(
         }
     };
     threads.applying = Some(thread);
+
     let configured = configured_members(&options);
     let network =
-        PeerNetwork { dialer: peer_setup.as_ref().map(|meeting| Arc::clone(&meeting.dialer)), health: health.clone() };
+        PeerNetwork { dialer: peer_setup.as_ref().map(|setup| Arc::clone(&setup.dialer)), health: health.clone() };
     let election_timeout = Duration::from_millis(config.election_timeout_max);
     let raft = match start_raft(own, config, network, raft_log, machine.clone(), &configured).await {
         Ok(raft) => raft,
         Err(error) => {
             // The error of the thread that failed has more details than Raft's.
-            let error = health.stopped().map_or(error, |stopped| stopped.error(WriteOutcome::NotApplied));
+            let error = match health.stopped() {
+                Some(stopped) => stopped.error(WriteOutcome::NotApplied),
+                None => error,
+            };
             drop(machine);
             return Err(threads.end(error).await);
         }
@@ -555,10 +575,12 @@ async fn start(
         let voters: Vec<_> = if now.all.is_empty() { configured.keys().collect() } else { now.voters.iter().collect() };
         voters == [&options.node_id]
     };
-    if let Some(meeting) = &peer_setup {
+    if let Some(setup) = &peer_setup {
         let now = members_receiver.borrow();
-        meeting.roster.set_members(if now.all.is_empty() { &configured } else { &now.all }, decided_name);
+        let members = if now.all.is_empty() { &configured } else { &now.all };
+        setup.roster.set_members(members, committed_log_id);
     }
+
     let resigning = watch::Sender::new(None);
     let changes = MemberChanges::new(raft.clone());
     let leading = LeadershipTracker {
@@ -568,14 +590,15 @@ async fn start(
         view: view_receiver.clone(),
         leadership,
         members,
-        roster: peer_setup.as_ref().map(|meeting| Arc::clone(&meeting.roster)),
+        roster: peer_setup.as_ref().map(|setup| Arc::clone(&setup.roster)),
         configured,
         unconfirmed_max: timeouts.unconfirmed_max(),
         directory_id,
         resigning: resigning.subscribe(),
-        committed_log_id: decided_name,
+        committed_log_id,
         changes: changes.clone(),
     };
+
     let (appends, arriving) = mpsc::unbounded_channel();
     let commits = Arc::new(CommitTimes::default());
     let proposer = AppendProposer {
@@ -585,20 +608,22 @@ async fn start(
         arriving,
         commits: Arc::clone(&commits),
     };
+
     let announcement = OwnAnnouncement::new(options.announcement.clone());
-    let attendant = TaskSupervisor { health: health.clone(), raft: raft.clone() };
+    let supervisor = TaskSupervisor { health: health.clone(), raft: raft.clone() };
     let watermark = WatermarkCommitter { raft: raft.clone(), view: view_receiver.clone(), known: watermark };
     let mut tasks = vec![
-        attendant.attend("following who leads", leading.run()),
-        attendant.attend("committing ZooKeeper's position", watermark.clone().run()),
-        attendant.attend("spacing elections", back_off(raft.clone(), election_timeout)),
+        supervisor.attend("following who leads", leading.run()),
+        supervisor.attend("committing ZooKeeper's position", watermark.clone().run()),
+        supervisor.attend("spacing elections", back_off(raft.clone(), election_timeout)),
     ];
     if let Some(cache) = cache.clone() {
         let follow = update_cache_after_snapshots(cache, Arc::clone(&segments), view_receiver.clone());
-        tasks.push(attendant.attend("caching the image", follow));
+        tasks.push(supervisor.attend("caching the image", follow));
     }
-    let peers = peer_setup.map(|meeting| {
-        let PeerSetup { listener, listens_at, security, dialer, roster } = meeting;
+
+    let peers = peer_setup.map(|setup| {
+        let PeerSetup { listener, listens_at, security, dialer, roster } = setup;
         let announcing = Arc::new(AnnouncementSource {
             announcement: announcement.clone(),
             view: view_receiver.clone(),
@@ -606,23 +631,23 @@ async fn start(
             held: held.clone(),
             machine: machine.clone(),
         });
-        let raft = raft.clone();
-        let roster_there = Arc::clone(&roster);
-        let answering = PeerServer {
-            raft,
-            roster: roster_there,
+        let server = PeerServer {
+            raft: raft.clone(),
+            roster: Arc::clone(&roster),
             dialer: Arc::clone(&dialer),
             announcing: Arc::clone(&announcing),
             security,
             snapshot: IncomingSnapshot::default(),
         };
-        tasks.push(attendant.attend("answering other controllers", serve(listener, Arc::new(answering))));
+        tasks.push(supervisor.attend("answering other controllers", serve(listener, Arc::new(server))));
         let announce = announce(Arc::clone(&dialer), Arc::clone(&announcing));
-        tasks.push(attendant.attend("speaking with other controllers", announce));
+        tasks.push(supervisor.attend("speaking with other controllers", announce));
         PeerServices { listens_at, dialer, roster, announcing }
     });
+
     let proposer = tokio::spawn(proposer.run());
-    let ending = ShutdownHandles { proposer, threads };
+    let shutdown_handles = ShutdownHandles { proposer, threads };
+
     let log = KraftLog {
         options,
         directory_id,
@@ -644,9 +669,9 @@ async fn start(
         held,
         watermark,
         peers,
-        supervisor: attendant,
+        supervisor,
         tasks,
-        shutdown_handles: Mutex::new(Some(ending)),
+        shutdown_handles: Mutex::new(Some(shutdown_handles)),
         threads: None,
     };
     Ok((log, is_only_voter))
@@ -726,6 +751,7 @@ async fn start_voting(
         }
         return Ok(());
     }
+
     // A new quorum of one elects itself when it is initialized. A quorum of several is initialized by its first voter.
     // The others wait and then do the same, in case the first one is not running.
     let Some(rank) = members.keys().position(|id| *id == own) else { return Ok(()) };

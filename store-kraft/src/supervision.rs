@@ -42,15 +42,15 @@ impl TaskSupervisor {
     /// Runs `task`; `what` describes it in messages. If it panics, the log stops and another controller takes over.
     /// Otherwise this controller would remain the leader while the task's work is no longer done.
     pub(crate) fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> SupervisedTask {
-        let attendant = self.clone();
+        let supervisor = self.clone();
         let task = tokio::spawn(task);
         let attended = SupervisedTask(task.abort_handle());
         drop(tokio::spawn(async move {
             // A task that was aborted is no longer needed.
             let panicked = task.await.err().filter(tokio::task::JoinError::is_panic);
             if let Some(panic) = panicked {
-                attendant.health.stop(ErrorKind::Unavailable, format!("{what} has failed: {panic}"));
-                let _ = attendant.raft.shutdown().await;
+                supervisor.health.stop(ErrorKind::Unavailable, format!("{what} has failed: {panic}"));
+                let _ = supervisor.raft.shutdown().await;
             }
         }));
         attended

@@ -59,7 +59,8 @@ impl WatermarkCommitter {
 
     /// Returns once a watermark of at least `end_offset` is committed.
     pub(crate) async fn commit_up_to(&self, end_offset: Offset) -> Result<()> {
-        let reaches = |watermark: &Option<ZkWatermark>| watermark.is_some_and(|it| it.end_offset >= end_offset);
+        let reaches =
+            |watermark: &Option<ZkWatermark>| watermark.is_some_and(|watermark| watermark.end_offset >= end_offset);
         // This can't fail, because `self` has a sender.
         drop(self.known.subscribe().wait_for(reaches).await);
         if reaches(&self.view.borrow().watermark) {

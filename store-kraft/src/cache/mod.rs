@@ -102,12 +102,12 @@ impl ImageCache {
         let run = move || {
             // A database that a crash left half written is useless. If removing it fails, the next write reports that.
             let _ = remove(&dir.with_extension("new"));
-            let (trees, trouble) = open_or_rebuild(&dir);
-            let usable = trees.is_some();
+            let (database, trouble) = open_or_rebuild(&dir);
+            let usable = database.is_some();
             // The caller of `open` waits for this answer.
             let _ = opened.send((usable, trouble));
-            if let Some(trees) = trees {
-                CacheWorker { dir, database: Some(trees) }.run(&receiver);
+            if let Some(database) = database {
+                CacheWorker { dir, database: Some(database) }.run(&receiver);
             }
             drop(guard);
             drop(running);
@@ -202,7 +202,7 @@ const IN_USE_WAIT: Duration = Duration::from_millis(50);
 fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
     for _ in 0..IN_USE_TRIES {
         match catch_sled_panic(|| CacheDatabase::open(dir)) {
-            Ok(trees) => return (Some(trees), None),
+            Ok(database) => return (Some(database), None),
             Err(reason) if reason.to_string().contains(IN_USE) => std::thread::park_timeout(IN_USE_WAIT),
             Err(reason) => return rebuild(dir, &reason),
         }
@@ -225,7 +225,7 @@ fn rebuild(dir: &Path, reason: &CacheError) -> (Option<CacheDatabase>, Option<St
     };
     tracing::warn!("{trouble}");
     match catch_sled_panic(|| CacheDatabase::open(dir)) {
-        Ok(trees) => (Some(trees), Some(trouble)),
+        Ok(database) => (Some(database), Some(trouble)),
         Err(again) => (None, Some(format!("{trouble}; and a new one can't be created: {again}"))),
     }
 }
@@ -240,7 +240,7 @@ impl CacheWorker {
         while let Ok(order) = orders.recv() {
             match order {
                 CacheCommand::Load { latest, answer } => {
-                    let loaded = self.with_database(|trees| trees.load(latest));
+                    let loaded = self.with_database(|database| database.load(latest));
                     let _ = answer.send(loaded);
                 }
                 CacheCommand::Store(image, mark) => {
@@ -256,9 +256,9 @@ impl CacheWorker {
 
     /// Closes the database. sled may panic while it closes its files.
     fn close(&mut self) {
-        let trees = self.database.take();
+        let database = self.database.take();
         let _ = catch_sled_panic(|| {
-            drop(trees);
+            drop(database);
             Ok(())
         });
     }
@@ -284,14 +284,17 @@ impl CacheWorker {
         if self.database.is_none() {
             self.database = open_or_rebuild(&self.dir).0;
         }
-        let trees = self.database.as_ref().ok_or_else(|| CacheError::new("there is no cache"))?;
-        match catch_sled_panic(|| call(trees)) {
+        let database = self.database.as_ref().ok_or_else(|| CacheError::new("there is no cache"))?;
+        match catch_sled_panic(|| call(database)) {
             Ok(value) => Ok(value),
             Err(reason) => {
                 self.close();
-                let (trees, trouble) = rebuild(&self.dir, &reason);
-                self.database = trees;
-                Err(trouble.map_or(reason, CacheError::new))
+                let (database, trouble) = rebuild(&self.dir, &reason);
+                self.database = database;
+                match trouble {
+                    Some(trouble) => Err(CacheError::new(trouble)),
+                    None => Err(reason),
+                }
             }
         }
     }

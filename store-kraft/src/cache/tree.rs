@@ -58,23 +58,23 @@ impl CacheDatabase {
 
     /// The stored image, unless there is none or it ends after `latest` (exclusive end).
     pub(super) fn load(&self, latest: Offset) -> Result<Option<CachedImage>, CacheError> {
-        let Some(present) = self.read_header()?.filter(|present| present.end_offset <= latest.0) else {
+        let Some(header) = self.read_header()?.filter(|header| header.end_offset <= latest.0) else {
             return Ok(None);
         };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        for number in 0..present.values {
+        for number in 0..header.values {
             let bytes = self.database.get(number.to_be_bytes()).map_err(CacheError::new)?;
             let bytes =
-                bytes.ok_or_else(|| CacheError::new(format!("value {number} of {} is missing", present.values)))?;
+                bytes.ok_or_else(|| CacheError::new(format!("value {number} of {} is missing", header.values)))?;
             let value: CacheValue = decode_with_checksum(ValueKind::CacheValue, &bytes)?;
             for frame in value.frames {
                 let record = VersionedRecord::decode(&frame.0).map_err(CacheError::new)?;
                 delta.replay(&record.record).map_err(CacheError::new)?;
             }
         }
-        let position = Position { epoch: KRaftLeaderEpoch(present.epoch), end_offset: Offset(present.end_offset) };
-        let time = TimestampMs(present.time_ms);
-        Ok(Some(CachedImage { image: delta.apply(position, time), mark: (time, present.batch_crc) }))
+        let position = Position { epoch: KRaftLeaderEpoch(header.epoch), end_offset: Offset(header.end_offset) };
+        let time = TimestampMs(header.time_ms);
+        Ok(Some(CachedImage { image: delta.apply(position, time), mark: (time, header.batch_crc) }))
     }
 
     /// Stores an image in an empty database.
@@ -93,6 +93,7 @@ impl CacheDatabase {
             value.frames.clear();
             Ok::<_, CacheError>(())
         };
+
         // Only this version of the program reads the cache, so records are stored in their newest form, which loses
         // nothing of an image.
         for record in image.to_records_at(MetadataVersion::HIGHEST).map_err(CacheError::new)? {
@@ -106,8 +107,9 @@ impl CacheDatabase {
             value.frames.push(ByteBlob(frame.into()));
         }
         put(&mut value)?;
+
         let position = image.position();
-        let present = CacheHeader {
+        let header = CacheHeader {
             values,
             end_offset: position.end_offset.0,
             epoch: position.epoch.0,
@@ -116,7 +118,7 @@ impl CacheDatabase {
         };
         self.database.flush().map_err(CacheError::new)?;
         self.database
-            .insert(HEADER_KEY, encode_with_checksum(ValueKind::CachePosition, &present)?)
+            .insert(HEADER_KEY, encode_with_checksum(ValueKind::CachePosition, &header)?)
             .map_err(CacheError::new)?;
         self.database.flush().map_err(CacheError::new)?;
         Ok(())

@@ -83,8 +83,8 @@ impl AnnouncementSource {
     pub(crate) fn now(&self) -> PeerAnnouncement {
         let position = self.view.borrow().image.position();
         let active = self.leadership.borrow().active;
-        let hold = self.held.borrow().filter(|_| active);
-        let taken = self.announcement.previous_leader_progress().filter(|_| active);
+        let hold = if active { *self.held.borrow() } else { None };
+        let taken = if active { self.announcement.previous_leader_progress() } else { None };
         PeerAnnouncement::new(&self.announcement.now(), position, hold, taken)
     }
 
@@ -92,11 +92,14 @@ impl AnnouncementSource {
     /// ZooKeeper is.
     pub(crate) fn follow_leader_hold(&self, from: NodeId, announced: &PeerAnnouncement) {
         let leads = self.leadership.borrow().leader == Some(from);
-        if let Some(hold) = announced.hold.filter(|hold| leads && *hold >= 0).map(Offset) {
+        if !leads {
+            return;
+        }
+        if let Some(hold) = announced.hold.filter(|hold| *hold >= 0).map(Offset) {
             self.held.send_replace(Some(hold));
             self.machine.hold(hold);
         }
-        if let Some(taken) = announced.taken().filter(|_| leads) {
+        if let Some(taken) = announced.taken() {
             self.announcement.announce_progress(taken);
         }
     }
@@ -195,6 +198,7 @@ impl ControllerWatch for QuorumControllers {
             }
         }
     }
+
     fn announcer(&self) -> Option<Arc<dyn PeerAnnouncer>> {
         Some(Arc::new(self.announcement.clone()))
     }

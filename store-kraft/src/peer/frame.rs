@@ -41,18 +41,17 @@ pub(super) async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &[u8]
 pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin), longest: usize) -> io::Result<Option<Vec<u8>>> {
     let mut header = Vec::with_capacity(HEADER_LEN);
     stream.take(HEADER_LEN as u64).read_to_end(&mut header).await?;
-    let (length, crc) = match header.split_first_chunk::<4>() {
-        None if header.is_empty() => return Ok(None),
-        Some((length, rest)) => match rest.first_chunk::<4>() {
-            Some(crc) => (*length, u32::from_be_bytes(*crc)),
-            None => return Err(cut_off()),
-        },
-        None => return Err(cut_off()),
-    };
+    if header.is_empty() {
+        return Ok(None);
+    }
+    let (length, rest) = header.split_first_chunk::<4>().ok_or_else(cut_off)?;
+    let length = *length;
+    let crc = u32::from_be_bytes(*rest.first_chunk::<4>().ok_or_else(cut_off)?);
     let size = u32::from_be_bytes(length) as usize;
     if size == 0 || size > longest {
         return Err(invalid(format!("a message claims to have {size} bytes, but must have 1 to {longest}")));
     }
+
     let mut message = Vec::new();
     stream.take(size as u64).read_to_end(&mut message).await?;
     if message.len() < size {

@@ -28,7 +28,9 @@ impl IncomingSnapshot {
     pub(super) async fn add(&self, chunk: SnapshotChunk, machine: &MachineHandle) -> io::Result<Option<RaftSnapshot>> {
         let SnapshotChunk { vote, meta, offset, data, is_last } = chunk;
         let mut incoming = self.0.lock().await;
-        let mut partial = match incoming.take_if(|it| (it.vote, &it.meta, it.length) == (vote, &meta, offset)) {
+        let is_continued =
+            |partial: &mut PartialSnapshot| partial.vote == vote && partial.meta == meta && partial.length == offset;
+        let mut partial = match incoming.take_if(is_continued) {
             Some(partial) => partial,
             None if offset == 0 => {
                 PartialSnapshot { vote, meta, file: machine.create_incoming_file().await?, length: 0 }
@@ -38,7 +40,12 @@ impl IncomingSnapshot {
         partial.file.write_all(&data.0).await?;
         partial.file.flush().await?;
         partial.length += data.0.len() as u64;
+
+        if is_last {
+            *incoming = None;
+            return Ok(Some(partial.meta.with_file(partial.file)));
+        }
         *incoming = Some(partial);
-        Ok(incoming.take_if(|_| is_last).map(|whole| whole.meta.with_file(whole.file)))
+        Ok(None)
     }
 }

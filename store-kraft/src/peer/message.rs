@@ -39,7 +39,8 @@ impl ProtocolRange {
     /// The highest version that both sides support.
     pub(super) fn agreed(self, other: Self) -> Option<u16> {
         let highest = self.highest.min(other.highest);
-        (highest >= self.lowest.max(other.lowest)).then_some(highest)
+        let lowest = self.lowest.max(other.lowest);
+        if highest >= lowest { Some(highest) } else { None }
     }
 }
 
@@ -202,7 +203,7 @@ impl PeerAnnouncement {
         Self {
             migration_enabled: *migration_enabled,
             metadata_versions: (metadata_versions.min(), metadata_versions.max()),
-            zookeeper_fingerprint: zookeeper_fingerprint.map(|it| *it.as_bytes()),
+            zookeeper_fingerprint: zookeeper_fingerprint.map(|fingerprint| *fingerprint.as_bytes()),
             zookeeper_reachable: *zookeeper_reachable,
             settings: settings.clone().into_iter().collect(),
             epoch: position.epoch.0,
@@ -293,11 +294,12 @@ impl From<StoredVoteRequest> for VoteRequest<RaftTypes> {
 
 impl From<AppendResult<RaftTypes>> for PeerResponse {
     fn from(result: AppendResult<RaftTypes>) -> Self {
-        Self::Append(match result {
+        let answer = match result {
             Ok(_) => AppendAnswer::Success,
             Err(AppendError::Conflict { .. }) => AppendAnswer::Conflict,
             Err(AppendError::HigherVote(vote)) => AppendAnswer::HigherVote((&vote).into()),
-        })
+        };
+        Self::Append(answer)
     }
 }
 

@@ -124,7 +124,7 @@ impl RaftNetworkV2<RaftTypes> for PeerClient {
         let message = PeerRequest::append(&request).map_err(PeerError::from)?;
         match (self.call(&message, EXCHANGE_MAX).await?, request.prev_log_id) {
             (PeerResponse::Append(AppendAnswer::Success), prev) => {
-                Ok(Ok(request.entries.last().map(|it| it.log_id).or(prev)))
+                Ok(Ok(request.entries.last().map(|entry| entry.log_id).or(prev)))
             }
             (PeerResponse::Append(AppendAnswer::Conflict), Some(log_id)) => {
                 Ok(Err(AppendError::Conflict { log_id, hint: None }))

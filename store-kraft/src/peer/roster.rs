@@ -138,7 +138,11 @@ impl PeerRoster {
             let ids: BTreeSet<NodeId> = members.keys().copied().collect();
             state.log_id = log_id;
             let within = ids.contains(&self.own.node_id);
-            state.forming = state.log_id.is_none().then(|| if within { ids } else { BTreeSet::new() });
+            state.forming = match log_id {
+                Some(_) => None,
+                None if within => Some(ids),
+                None => Some(BTreeSet::new()),
+            };
             let others = members.iter().filter(|(id, _)| **id != self.own.node_id);
             let others: BTreeMap<_, _> = others.map(|(id, member)| (*id, member.clone())).collect();
             if state.members == others {
@@ -208,7 +212,10 @@ impl PeerRoster {
             return Err(PeerRefusal::WrongNode { own: self.own.node_id, wanted: NodeId(hello.to) });
         }
         let is_new = self.check_identity(&hello.from, true, Instant::now())?;
-        self.save_directories(is_new.then_some(NodeId(hello.from.node_id))).await
+        if is_new {
+            self.save_directories(NodeId(hello.from.node_id)).await?;
+        }
+        Ok(())
     }
 
     /// Checks a controller that answered.
@@ -220,7 +227,10 @@ impl PeerRoster {
             return Err(PeerRefusal::WrongNode { own: NodeId(found.node_id), wanted: target });
         }
         let is_new = self.check_identity(found, false, Instant::now())?;
-        self.save_directories(is_new.then_some(target)).await
+        if is_new {
+            self.save_directories(target).await?;
+        }
+        Ok(())
     }
 
     /// Returns whether the controller must still be stored as seen.
@@ -236,6 +246,7 @@ impl PeerRoster {
         if id == own.node_id {
             return Err(PeerRefusal::OwnId(id));
         }
+
         let mut state = self.state();
         if !state.is_peer(id) {
             return Err(PeerRefusal::NoMember(id));
@@ -244,34 +255,41 @@ impl PeerRoster {
         if log.is_some_and(|log| own.ended_logs.contains(&log)) {
             return Err(PeerRefusal::EndedLog(id));
         }
-        if let (Some(own), Some(other)) = (state.log_id, log)
+        if let Some(own) = state.log_id
+            && let Some(other) = log
             && own != other
         {
             return Err(PeerRefusal::Log { own, other });
         }
-        if let (Some(own), Some(other)) = (&state.forming, &other.forming) {
+        if let Some(own) = &state.forming
+            && let Some(other) = &other.forming
+        {
             let other: BTreeSet<NodeId> = other.iter().copied().map(NodeId).collect();
             if !own.is_empty() && *own != other {
                 return Err(PeerRefusal::Forming { own: own.clone(), other });
             }
         }
+
         let directory = other.directory_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes)));
         let member = state.members.get(&id);
         // An invited controller will be identified by the directory that it has now.
         let invited = state.invited.contains(&id) && member.is_none();
-        let first_directories = state.first_directories.get(&id).copied().filter(|_| !invited);
-        let known = member.and_then(|member| member.directory_id).or(first_directories);
-        if let (Some(known), Some(found)) = (known, directory)
+        let first_directory = if invited { None } else { state.first_directories.get(&id).copied() };
+        let known = member.and_then(|member| member.directory_id).or(first_directory);
+        if let Some(known) = known
+            && let Some(found) = directory
             && known != found
         {
             return Err(PeerRefusal::Directory { id, known, found });
         }
+
         if is_caller && let Some(heard) = state.contacts.get(&id) {
             let open = state.connections.get(&(id, heard.incarnation)).is_some_and(|count| *count > 0);
             if heard.incarnation != other.incarnation && open && now.duration_since(heard.at) < ALIVE_FOR {
                 return Err(PeerRefusal::DuplicateId(id));
             }
         }
+
         self.update_contact(&mut state, id, other.incarnation, now);
         match (known, directory) {
             (None, Some(found)) => {
@@ -282,8 +300,7 @@ impl PeerRoster {
         }
     }
 
-    async fn save_directories(&self, new: Option<NodeId>) -> Result<(), PeerRefusal> {
-        let Some(new) = new else { return Ok(()) };
+    async fn save_directories(&self, new: NodeId) -> Result<(), PeerRefusal> {
         let _writing = self.writing.lock().await;
         let first_directories: BTreeMap<i32, [u8; 16]> = {
             let state = self.state();
@@ -425,7 +442,9 @@ mod tests {
     /// Members of a log that has an id.
     fn named(ids: &[i32]) -> BTreeMap<NodeId, MemberAddress> {
         let mut named = members(ids);
-        named.values_mut().for_each(|member| member.log_id = NAME);
+        for member in named.values_mut() {
+            member.log_id = NAME;
+        }
         named
     }
 
@@ -538,7 +557,9 @@ mod tests {
         let one = roster(dirs[0].path(), 1);
         let two = roster(dirs[1].path(), 2);
         let mut other = named(&[1, 2, 3]);
-        other.values_mut().for_each(|member| member.log_id = Some(DirectoryId(Uuid::from_u64_pair(6, 6))));
+        for member in other.values_mut() {
+            member.log_id = Some(DirectoryId(Uuid::from_u64_pair(6, 6)));
+        }
         two.set_members(&other, None);
         one.check_caller(&hello(&two)).await.unwrap();
         two.check_caller(&HandshakeRequest { from: one.introduction(), to: 2 }).await.unwrap();

@@ -65,7 +65,10 @@ impl PeerCredential {
             #[cfg(feature = "tls")]
             Self::Certificate(certificate) => {
                 let address = address.ok_or(PeerRefusal::NoAddress(id))?;
-                super::tls::is_valid_for_address(certificate, address).then_some(()).ok_or(PeerRefusal::Certificate(id))
+                if !super::tls::is_valid_for_address(certificate, address) {
+                    return Err(PeerRefusal::Certificate(id));
+                }
+                Ok(())
             }
         }
     }

@@ -57,7 +57,7 @@ pub(crate) struct PeerServer {
 }
 
 /// Accepts connections until it is dropped, which ends all of them.
-pub(crate) async fn serve(listener: TcpListener, answering: Arc<PeerServer>) {
+pub(crate) async fn serve(listener: TcpListener, server: Arc<PeerServer>) {
     let strangers = ConnectionSlots::new(PENDING_HANDSHAKES_MAX, PENDING_HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
@@ -75,10 +75,10 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<PeerServer>) {
         };
         // No slot is protected, so there is always one.
         let Ok((slot, displaced)) = strangers.take(from.ip()) else { continue };
-        let answering = Arc::clone(&answering);
+        let server = Arc::clone(&server);
         connections.spawn(async move {
             let greeted = tokio::select! {
-                greeted = timeout(HELLO_WITHIN, greet(tcp, &answering)) => greeted.unwrap_or(Err(DisconnectReason::Silent)),
+                greeted = timeout(HELLO_WITHIN, greet(tcp, &server)) => greeted.unwrap_or(Err(DisconnectReason::Silent)),
                 () = displaced => Err(DisconnectReason::Displaced),
             };
             drop(slot);
@@ -92,7 +92,7 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<PeerServer>) {
                     return tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection to the quorum's port ended");
                 }
             };
-            match answering.answer_all(stream, &other).await {
+            match server.answer_all(stream, &other).await {
                 Ok(()) => tracing::debug!(%from, "a controller closed its connection"),
                 Err(ended) => {
                     tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection from another controller ended");
@@ -122,24 +122,24 @@ enum DisconnectReason {
 }
 
 /// Identifies the client of a new connection.
-async fn greet(tcp: TcpStream, answering: &PeerServer) -> Result<(BoxedStream, PeerIntroduction), DisconnectReason> {
+async fn greet(tcp: TcpStream, server: &PeerServer) -> Result<(BoxedStream, PeerIntroduction), DisconnectReason> {
     tcp.set_nodelay(true)?;
-    let (stream, credential) = answering.security.accept(tcp).await?;
+    let (stream, credential) = server.security.accept(tcp).await?;
     let mut stream = BufStream::new(stream);
     let hello = frame::read(&mut stream, HELLO_BYTES_MAX).await?;
     let hello = hello.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
     let hello: HandshakeRequest = codec::decode(ValueKind::Hello, &hello)?;
     let id = NodeId(hello.from.node_id);
     // The certificate comes first, because the other refusals reveal the cluster's id, and the roster stores directories.
-    let mut judged = match credential.check_holder(id, answering.dialer.address_of(id).as_deref()) {
-        Ok(()) => answering.roster.check_caller(&hello).await,
+    let mut judged = match credential.check_holder(id, server.dialer.address_of(id).as_deref()) {
+        Ok(()) => server.roster.check_caller(&hello).await,
         refused => refused,
     };
-    if judged.is_ok() && answering.roster.count_connections(id) >= CONNECTIONS_MAX {
+    if judged.is_ok() && server.roster.count_connections(id) >= CONNECTIONS_MAX {
         judged = Err(PeerRefusal::TooMany(id));
     }
     let welcome = match &judged {
-        Ok(()) => HandshakeResponse::Accepted(answering.roster.introduction()),
+        Ok(()) => HandshakeResponse::Accepted(server.roster.introduction()),
         Err(refusal) => HandshakeResponse::Refused(refusal.to_string()),
     };
     frame::write(&mut stream, &codec::encode(ValueKind::Welcome, &welcome)?).await?;
@@ -181,7 +181,7 @@ impl PeerServer {
         request: PeerRequest,
     ) -> Result<PeerResponse, DisconnectReason> {
         let check = RequestCheck { sender: id, own_term: self.raft.metrics().borrow_watched().current_term };
-        Ok(match request {
+        let response = match request {
             PeerRequest::Append { vote, prev, committed, entries } => {
                 let request = append_request(vote, prev, committed, &entries)?;
                 drop(entries);
@@ -211,7 +211,8 @@ impl PeerServer {
                 self.roster.note_announcement(id, incarnation, announced);
                 PeerResponse::Announce(self.announcing.now())
             }
-        })
+        };
+        Ok(response)
     }
 
     async fn receive_chunk(&self, chunk: SnapshotChunk, own_term: u64) -> io::Result<PeerResponse> {
@@ -229,5 +230,8 @@ impl PeerServer {
 }
 
 fn respond(result: Result<impl Into<PeerResponse>, impl std::error::Error>) -> PeerResponse {
-    result.map_or_else(|error| PeerResponse::Failed(error.to_string()), Into::into)
+    match result {
+        Ok(response) => response.into(),
+        Err(error) => PeerResponse::Failed(error.to_string()),
+    }
 }

@@ -40,28 +40,37 @@ impl RequestCheck {
         self.check_vote(&request.vote, true)?;
         let mut previous = request.prev_log_id;
         for id in request.entries.iter().map(|entry| entry.log_id) {
-            let next_index = previous.map_or(Some(0), |it| it.index.checked_add(1));
+            let next_index = match previous {
+                Some(previous) => previous.index.checked_add(1),
+                None => Some(0),
+            };
             if Some(id.index) != next_index || term_of(Some(id)) < term_of(previous) {
                 return Err(ImplausibleMessage::Entries);
             }
             previous = Some(id);
         }
-        check_log_id(previous, &request.vote).and(check_log_id(request.leader_commit, &request.vote))
+        check_log_id(previous, &request.vote)?;
+        check_log_id(request.leader_commit, &request.vote)
     }
 
     pub(super) fn check_vote_request(self, request: &VoteRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
-        self.check_vote(&request.vote, false).and(check_log_id(request.last_log_id, &request.vote))
+        self.check_vote(&request.vote, false)?;
+        check_log_id(request.last_log_id, &request.vote)
     }
 
     /// Checks a request that only a leader sends, about its log up to `last`.
     pub(super) fn check_leader(self, vote: StoredVote, last: Option<StoredLogId>) -> Result<(), ImplausibleMessage> {
-        self.check_vote(&vote.into(), true).and(check_log_id(last.map(Into::into), &vote.into()))
+        self.check_vote(&vote.into(), true)?;
+        check_log_id(last.map(Into::into), &vote.into())
     }
 
     fn check_vote(self, vote: &RaftVote, is_from_leader: bool) -> Result<(), ImplausibleMessage> {
         check_term(self.own_term, vote.leader_id.term)?;
         let is_senders = vote.leader_id.voted_for == raft_id(self.sender) && vote.committed == is_from_leader;
-        is_senders.then_some(()).ok_or(ImplausibleMessage::Vote)
+        if !is_senders {
+            return Err(ImplausibleMessage::Vote);
+        }
+        Ok(())
     }
 }
 
@@ -91,13 +100,19 @@ pub(super) fn check_answer(request: &PeerRequest, answer: &PeerResponse) -> Resu
 
 fn check_term(own: u64, found: u64) -> Result<(), ImplausibleMessage> {
     let is_near = found <= own.saturating_add(TERM_STEP_MAX) && i32::try_from(found).is_ok();
-    is_near.then_some(()).ok_or(ImplausibleMessage::Term { own, found })
+    if !is_near {
+        return Err(ImplausibleMessage::Term { own, found });
+    }
+    Ok(())
 }
 
 /// openraft adds one to an index without a check, so the highest ones are refused too.
 fn check_log_id(id: Option<LogId>, vote: &RaftVote) -> Result<(), ImplausibleMessage> {
     let is_possible = term_of(id) <= vote.leader_id.term && id.is_none_or(|id| i64::try_from(id.index).is_ok());
-    is_possible.then_some(()).ok_or(ImplausibleMessage::Entries)
+    if !is_possible {
+        return Err(ImplausibleMessage::Entries);
+    }
+    Ok(())
 }
 
 fn term_of(id: Option<LogId>) -> u64 {

@@ -280,13 +280,11 @@ impl StateMachine {
                 Ok(self.write(&bytes, &records)?.map(|header| end_of(&header)))
             }
             ProposedTxn::Begin => Ok(self.begin_transaction(log_id, number)),
-            ProposedTxn::In => Ok(match &mut self.transaction {
-                Some(open) => {
-                    open.staged.batches = open.staged.batches.saturating_add(1);
-                    Ok(self.image().position())
-                }
-                None => Err(BatchRefusal::NoTransaction),
-            }),
+            ProposedTxn::In => {
+                let Some(open) = &mut self.transaction else { return Ok(Err(BatchRefusal::NoTransaction)) };
+                open.staged.batches = open.staged.batches.saturating_add(1);
+                Ok(Ok(self.image().position()))
+            }
             ProposedTxn::End { batches } => self.end_transaction(log_id, number, batches),
         }
     }

@@ -33,12 +33,11 @@ impl ElectionHistory {
             self.leaderless_terms += 1;
         }
         // The first election is still in progress.
-        let times = || {
-            1_u32
-                .checked_shl(self.leaderless_terms - 1)
-                .map_or(BACKOFF_FACTOR_MAX, |times| times.min(BACKOFF_FACTOR_MAX))
-        };
-        (is_new && self.leaderless_terms > 1).then(times)
+        if !is_new || self.leaderless_terms <= 1 {
+            return None;
+        }
+        let factor = 1_u32.checked_shl(self.leaderless_terms - 1).unwrap_or(BACKOFF_FACTOR_MAX);
+        Some(factor.min(BACKOFF_FACTOR_MAX))
     }
 }
 
@@ -48,19 +47,21 @@ pub(crate) async fn back_off(raft: Raft, election_timeout: Duration) {
     let mut metrics = raft.metrics();
     let mut elections = ElectionHistory::default();
     loop {
-        let (term, times) = {
+        let (term, factor) = {
             let now = metrics.borrow_and_update();
             (now.current_term, elections.observe(now.current_term, now.current_leader.is_some()))
         };
-        let goes_on = match times {
+        let goes_on = match factor {
             None => metrics.changed().await.is_ok(),
-            Some(times) => {
+            Some(factor) => {
                 raft.runtime_config().elect(false);
                 let news = metrics.wait_until(|now| now.current_term > term || now.current_leader.is_some());
-                let waited =
-                    tokio::time::timeout(election_timeout * times, news).await.map_or(true, |news| news.is_ok());
+                let is_running = match tokio::time::timeout(election_timeout * factor, news).await {
+                    Ok(news) => news.is_ok(),
+                    Err(_elapsed) => true,
+                };
                 raft.runtime_config().elect(true);
-                waited
+                is_running
             }
         };
         if !goes_on {

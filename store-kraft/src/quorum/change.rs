@@ -103,6 +103,7 @@ impl MembershipChanger<'_> {
         if self.members.borrow().voters.contains(&id) {
             return Err(Error::not_applied(ErrorKind::Conflict, format!("controller {id} is a voter already")));
         }
+
         let directory_id = self.probe_new_member(dialer, id, address, &probe).await?;
         let own = self.own;
         let own_address = self.own_address.clone();
@@ -122,6 +123,7 @@ impl MembershipChanger<'_> {
             Some(ChangeMembers::SetNodes(BTreeMap::from([(raft_id(id), added)])))
         })
         .await?;
+
         self.wait_until_caught_up(id).await?;
         self.change(move |_| Some(ChangeMembers::AddVoterIds([raft_id(id)].into()))).await
     }
@@ -207,7 +209,7 @@ impl MembershipChanger<'_> {
         let mut members = self.members.clone();
         self.change_all_members(move |member| member.ledger = Some(written.clone())).await?;
         // The caller's next decision reads this view, which follows Raft's with a delay.
-        match timeout(DECIDED_WITHIN, members.wait_for(|it| it.ledger() == Some(&ledger))).await {
+        match timeout(DECIDED_WITHIN, members.wait_for(|current| current.ledger() == Some(&ledger))).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(Error::unknown(ErrorKind::Unavailable, "another leader may have replaced the ledger")),
         }
@@ -217,9 +219,14 @@ impl MembershipChanger<'_> {
     async fn change_all_members(&self, change: impl Fn(&mut MemberAddress) + Send + 'static) -> Result<()> {
         self.change(move |members| {
             let mut changed = members.all.clone();
-            changed.values_mut().for_each(change);
-            let other = changed != members.all;
-            other.then(|| ChangeMembers::SetNodes(changed.into_iter().map(|(id, it)| (raft_id(id), it)).collect()))
+            for member in changed.values_mut() {
+                change(member);
+            }
+            if changed == members.all {
+                return None;
+            }
+            let nodes = changed.into_iter().map(|(id, member)| (raft_id(id), member)).collect();
+            Some(ChangeMembers::SetNodes(nodes))
         })
         .await
     }

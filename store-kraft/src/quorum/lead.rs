@@ -20,7 +20,7 @@ use super::lease::{confirmation_age, has_lease};
 use super::members::QuorumMembers;
 use super::proposal::RaftProposal;
 use super::propose::now;
-use super::types::{LogId, MemberAddress, Raft, RaftMembership, RaftNodeId, node_id, raft_id};
+use super::types::{LogId, MemberAddress, Raft, RaftMembership, RaftMetrics, RaftNodeId, node_id, raft_id};
 use super::view::AppliedView;
 use crate::health::LogHealth;
 use crate::peer::roster::PeerRoster;
@@ -84,6 +84,7 @@ impl LeadershipTracker {
         let mut snapshot = None;
         let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
         let mut resigned_in = None;
+
         // Without updates from Raft, for example while its disk hangs, the last confirmation or message must still age.
         let mut ageing = tokio::time::interval(self.unconfirmed_max / 8);
         ageing.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -94,22 +95,9 @@ impl LeadershipTracker {
                     self.health.stop(ErrorKind::Unavailable, fatal.to_string());
                     return;
                 }
-                let membership = &now.membership_config;
-                let half_done = joint_target_voters(membership.membership()).is_some()
-                    && (membership.log_id().is_none_or(|id| id.leader_id.term < now.current_term)
-                        || !self.changes.under_way());
-                ObservedRaftState {
-                    term: now.current_term,
-                    leads: now.state == ServerState::Leader,
-                    has_lease: has_lease(&self.raft, &now),
-                    leader: now.current_leader.map(node_id),
-                    confirmed: confirmation_age(&now),
-                    members: membership.membership().into(),
-                    members_applied: *membership.log_id() <= now.last_applied,
-                    half_done,
-                    snapshot: now.snapshot,
-                }
+                self.observe(&now)
             };
+
             if seen.has_lease && proposed_in != Some(seen.term) {
                 proposed_in = Some(seen.term);
                 let raft = self.raft.clone();
@@ -117,6 +105,7 @@ impl LeadershipTracker {
                 let start = self.leader_start_proposal(&seen.members);
                 starting.spawn(async move { (term, raft.client_write(start).await) });
             }
+
             let (started, snapshot_due) = {
                 let view = self.view.borrow_and_update();
                 (view.started, view.snapshot_due)
@@ -130,10 +119,12 @@ impl LeadershipTracker {
                 let before = std::mem::replace(&mut snapshot, seen.snapshot);
                 self.purge(before, &seen).await;
             }
-            leads_since = seen.leads.then(|| match leads_since {
-                Some((term, since)) if term == seen.term => (term, since),
-                _ => (seen.term, Instant::now()),
-            });
+
+            leads_since = match leads_since {
+                _ if !seen.leads => None,
+                Some((term, since)) if term == seen.term => Some((term, since)),
+                _ => Some((seen.term, Instant::now())),
+            };
             let resigns = seen.leads && *self.resigning.borrow_and_update() == Some(seen.term);
             if resigns
                 && resigned_in.replace(seen.term) != Some(seen.term)
@@ -143,6 +134,7 @@ impl LeadershipTracker {
                 // has stopped, which shows in the metrics.
                 _ = self.raft.trigger().transfer_leader(successor).await;
             }
+
             if seen.members_applied {
                 self.committed_log_id = seen.members.log_id();
             }
@@ -152,6 +144,7 @@ impl LeadershipTracker {
                 changing = self.spawn_due_member_change(&seen);
             }
             self.publish(&seen, started, leads_since.map(|(_, since)| since), resigns);
+
             let goes_on = tokio::select! {
                 changed = metrics.changed() => changed.is_ok(),
                 changed = self.view.changed() => changed.is_ok(),
@@ -171,6 +164,24 @@ impl LeadershipTracker {
         }
     }
 
+    fn observe(&self, now: &RaftMetrics) -> ObservedRaftState {
+        let membership = &now.membership_config;
+        let is_changing_voters = joint_target_voters(membership.membership()).is_some();
+        let is_from_earlier_term = membership.log_id().is_none_or(|id| id.leader_id.term < now.current_term);
+        let half_done = is_changing_voters && (is_from_earlier_term || !self.changes.under_way());
+        ObservedRaftState {
+            term: now.current_term,
+            leads: now.state == ServerState::Leader,
+            has_lease: has_lease(&self.raft, now),
+            leader: now.current_leader.map(node_id),
+            confirmed: confirmation_age(now),
+            members: membership.membership().into(),
+            members_applied: *membership.log_id() <= now.last_applied,
+            half_done,
+            snapshot: now.snapshot,
+        }
+    }
+
     /// The voter that is best suited to lead next: it answers, reaches ZooKeeper, and has most of the log.
     fn choose_successor(&self, members: &QuorumMembers) -> Option<RaftNodeId> {
         let news = self.roster.as_ref()?.describe_members();
@@ -181,7 +192,7 @@ impl LeadershipTracker {
             let announced = news.get(*id).and_then(|news| news.as_ref()?.announced.as_ref()?.announcement());
             (
                 answered_at.is_some_and(|at| openraft::Instant::elapsed(&at.into_inner()) < patience),
-                announced.is_some_and(|it| it.zookeeper_reachable == Some(true)),
+                announced.is_some_and(|announcement| announcement.zookeeper_reachable == Some(true)),
                 metrics.replication.as_ref().and_then(|all| *all.get(&raft_id(**id))?),
             )
         };
@@ -209,18 +220,19 @@ impl LeadershipTracker {
     fn spawn_due_member_change(&self, seen: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
         let known = MemberKnowledge { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
         let due = seen.half_done || known.fill_in_missing_ids(&seen.members).is_some();
-        due.then(|| {
-            self.changes.spawn_change(move |membership| match joint_target_voters(membership) {
-                Some(voters) => Some(ChangeMembers::ReplaceAllVoters(voters)),
-                None => known.fill_in_missing_ids(&membership.into()).map(ChangeMembers::SetNodes),
-            })
-        })
+        if !due {
+            return None;
+        }
+        Some(self.changes.spawn_change(move |membership| match joint_target_voters(membership) {
+            Some(voters) => Some(ChangeMembers::ReplaceAllVoters(voters)),
+            None => known.fill_in_missing_ids(&membership.into()).map(ChangeMembers::SetNodes),
+        }))
     }
 
     fn publish_members(&self, members: &QuorumMembers) {
         if let Some(roster) = &self.roster {
-            let none = members.all.is_empty();
-            roster.set_members(if none { &self.configured } else { &members.all }, self.committed_log_id);
+            let addresses = if members.all.is_empty() { &self.configured } else { &members.all };
+            roster.set_members(addresses, self.committed_log_id);
         }
         self.members.send_if_modified(|present| {
             let news = present != members;
@@ -246,6 +258,7 @@ impl LeadershipTracker {
             (_, Some(since)) => seen.confirmed.unwrap_or(Duration::MAX).min(since.elapsed()),
         };
         let alone = confirmed > self.unconfirmed_max;
+
         let begun = started == Some(StartedLeader { leader: self.own, epoch });
         // The active leader must know the log's id: the first leader sets it, and acts once that is committed.
         let named = seen.members.log_id().is_some() && seen.members_applied;
@@ -254,26 +267,32 @@ impl LeadershipTracker {
         // No leader starts acting on a sealed log. The leader that seals it is already active and must complete its
         // work.
         let may_begin = named && !seen.members.sealed();
-        let active = seen.leads && !alone && !resigns && begun && (may_begin || acts);
+        let keeps_leadership = seen.leads && !alone && !resigns;
+        let may_act = begun && (may_begin || acts);
+        let active = keeps_leadership && may_act;
+
         let leader = seen.leader.filter(|id| !alone && !resigns && !self.is_silent(*id));
-        let told = LeaderAndEpoch { leader, epoch, active };
+        let latest = LeaderAndEpoch { leader, epoch, active };
         self.leadership.send_if_modified(|present| {
             // Epochs never go back, and metrics may lag behind what was already published.
-            if told == *present || told.epoch < present.epoch {
+            if latest == *present || latest.epoch < present.epoch {
                 return false;
             }
             if alone && present.active {
                 tracing::warn!(%epoch, "no majority has confirmed this controller as leader for {} ms", confirmed.as_millis());
             }
-            *present = told;
+            *present = latest;
             true
         });
     }
 
     /// A refused pre-vote changes nothing, so without a majority openraft would name the last leader for ever.
     fn is_silent(&self, leader: NodeId) -> bool {
-        let roster = self.roster.as_ref().filter(|_| leader != self.own);
-        roster.is_some_and(|roster| roster.silence_of(leader).is_none_or(|silence| silence > self.unconfirmed_max))
+        if leader == self.own {
+            return false;
+        }
+        let Some(roster) = &self.roster else { return false };
+        roster.silence_of(leader).is_none_or(|silence| silence > self.unconfirmed_max)
     }
 }
 
@@ -294,7 +313,10 @@ impl MemberKnowledge {
             (*id, MemberAddress { directory_id, log_id, ..member.clone() })
         });
         let named: BTreeMap<NodeId, MemberAddress> = named.collect();
-        (named != members.all).then(|| named.into_iter().map(|(id, member)| (raft_id(id), member)).collect())
+        if named == members.all {
+            return None;
+        }
+        Some(named.into_iter().map(|(id, member)| (raft_id(id), member)).collect())
     }
 }
 

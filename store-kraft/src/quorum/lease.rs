@@ -23,7 +23,8 @@ pub(crate) fn has_lease(raft: &Raft, metrics: &RaftMetrics) -> bool {
 /// leadership goes on. A new leader also waits for its first commit, before which it may not change the members.
 pub(crate) async fn wait_for_lease(raft: &Raft) {
     let mut metrics = raft.metrics();
-    let has_committed = |now: &RaftMetrics| now.local_committed.is_some_and(|it| it.leader_id.term == now.current_term);
+    let has_committed =
+        |now: &RaftMetrics| now.local_committed.is_some_and(|log_id| log_id.leader_id.term == now.current_term);
     let is_decided = |now: &RaftMetrics| now.state != ServerState::Leader || has_lease(raft, now) && has_committed(now);
     if !is_decided(&metrics.borrow_watched()) {
         let patience = Duration::from_millis(raft.config().election_timeout_max);

@@ -110,6 +110,7 @@ impl MachineHandle {
             layout: parts.layout.clone(),
             building: Arc::default(),
         };
+
         let worker = MachineWorker {
             state: parts.state,
             disk: parts.disk,
@@ -130,6 +131,7 @@ impl MachineHandle {
             _lock: parts.lock,
         };
         worker.publish();
+
         let root = worker.layout.root().to_owned();
         let thread = std::thread::Builder::new().name("kraft-apply".to_owned());
         let thread = thread.spawn(move || worker.run(receiver));
@@ -384,7 +386,8 @@ impl MachineWorker {
         let mut total = self.state.log.segments().bytes();
         total += list_snapshots(&dir)?.iter().map(|id| size(dir.join(id.file_name()))).sum::<u64>();
         while total > self.limits.retention {
-            let (Some(oldest), Some(next)) = (snapshots.next(), snapshots.peek()) else { break };
+            let Some(oldest) = snapshots.next() else { break };
+            let Some(next) = snapshots.peek() else { break };
             if !self.may_remove_below(next.end_offset, total) {
                 break;
             }

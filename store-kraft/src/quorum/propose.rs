@@ -78,7 +78,8 @@ fn take_group(waiting: &mut VecDeque<QueuedAppend>) -> Vec<QueuedAppend> {
         let fits = records <= BATCH_RECORDS_MAX && bytes <= GROUP_BYTES_MAX;
         let begins = next.batch.txn == ProposedTxn::Begin;
         let other_epoch = group.first().is_some_and(|first| first.epoch != next.epoch);
-        if !group.is_empty() && (!fits || begins || other_epoch) {
+        let needs_new_group = !fits || begins || other_epoch;
+        if needs_new_group && !group.is_empty() {
             break;
         }
         group.extend(waiting.pop_front());
@@ -213,6 +214,7 @@ impl AppendProposer {
             }
             return None;
         }
+
         let (batches, answers) =
             group.into_iter().map(|waiting| (waiting.batch, (waiting.since, waiting.answer))).unzip();
         let (responder, written) = ProgressResponder::complete_only();
@@ -276,15 +278,15 @@ async fn wait_for_first_write(
     in_flight: &mut VecDeque<InFlightEntry>,
 ) -> Option<std::result::Result<ApplyOutcome, LostProposal>> {
     let first = in_flight.front_mut()?;
-    Some(match (&mut first.written).await {
-        Ok(Ok(response)) => Ok(response.data),
-        Ok(Err(_)) | Err(_) => Err(LostProposal),
-    })
+    match (&mut first.written).await {
+        Ok(Ok(response)) => Some(Ok(response.data)),
+        Ok(Err(_)) | Err(_) => Some(Err(LostProposal)),
+    }
 }
 
 /// The epoch in which this member may append, if it is the leader.
 pub(crate) fn active_epoch(leadership: LeaderAndEpoch) -> Option<KRaftLeaderEpoch> {
-    leadership.active.then_some(leadership.epoch)
+    if leadership.active { Some(leadership.epoch) } else { None }
 }
 
 /// The error for an append under an epoch in which this member is not the leader.

@@ -36,7 +36,9 @@ impl RecentImages {
         if images.len() > KEPT_MAX {
             let end = |number: usize| images.get(number).map_or(0, |image| image.position().end_offset.0);
             let least = (1..images.len() - 1).min_by_key(|number| end(number + 1) - end(number - 1));
-            least.and_then(|number| images.remove(number));
+            if let Some(number) = least {
+                images.remove(number);
+            }
         }
     }
 

@@ -144,7 +144,9 @@ async fn a_change_of_the_members_takes_nothing_back_that_came_before_it() {
     let set = |change: fn(&mut MemberAddress)| {
         log.changes.spawn_change(move |membership| {
             let mut members: BTreeMap<_, _> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
-            members.values_mut().for_each(change);
+            for member in members.values_mut() {
+                change(member);
+            }
             Some(ChangeMembers::SetNodes(members))
         })
     };

@@ -59,7 +59,10 @@ impl StandingOrder {
     pub fn new(text: impl Into<String>) -> Option<Self> {
         let text = text.into();
         let fits = (1..=Self::BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
-        (fits && text != "-").then_some(Self(text))
+        if !fits || text == "-" {
+            return None;
+        }
+        Some(Self(text))
     }
 
     /// The order's text.
@@ -135,12 +138,18 @@ impl From<String> for MemberAddress {
 impl fmt::Display for MemberAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.address)?;
-        let id = |id: Option<DirectoryId>| id.map_or_else(|| "-".to_owned(), |id| id.to_string());
-        let [order, ledger] = [&self.order, &self.ledger].map(|it| it.as_ref().map_or("-", StandingOrder::as_str));
-        let seal = self.seal.map_or("-", QuorumSeal::word);
-        let parts = [id(self.directory_id), id(self.log_id), seal.to_owned(), order.to_owned(), ledger.to_owned()];
-        let known = parts.iter().rposition(|part| part != "-").map_or(0, |last| last + 1);
-        parts.iter().take(known).try_for_each(|part| write!(f, " {part}"))
+        let parts = [
+            self.directory_id.map(|id| id.to_string()),
+            self.log_id.map(|id| id.to_string()),
+            self.seal.map(|seal| seal.word().to_owned()),
+            self.order.as_ref().map(|order| order.as_str().to_owned()),
+            self.ledger.as_ref().map(|ledger| ledger.as_str().to_owned()),
+        ];
+        let Some(last_set) = parts.iter().rposition(Option::is_some) else { return Ok(()) };
+        for part in parts.iter().take(last_set + 1) {
+            write!(f, " {}", part.as_deref().unwrap_or("-"))?;
+        }
+        Ok(())
     }
 }
 

@@ -67,12 +67,15 @@ pub(super) fn parse(bytes: &[u8]) -> Result<EntryFrame<'_>, FormatError> {
 /// computed.
 pub(super) fn find_flush_start(bytes: &[u8], position: u64, after: u64) -> Option<u64> {
     let skip = usize::try_from(after.checked_sub(position)?).ok()?;
-    (skip..bytes.len()).find_map(|at| {
+    for at in skip..bytes.len() {
         let candidate = bytes.get(at..)?;
         let place = position + at as u64;
-        let named = candidate.get(8..FRAME_HEADER_LEN)?;
-        (named == place.to_be_bytes() && parse(candidate).is_ok()).then_some(place)
-    })
+        let names_itself = candidate.get(8..FRAME_HEADER_LEN).is_some_and(|named| named == place.to_be_bytes());
+        if names_itself && parse(candidate).is_ok() {
+            return Some(place);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -65,6 +65,7 @@ impl OpenedRaftLog {
                 offset: None,
                 reason: reason.to_string(),
             })?;
+
             let segment = RaftSegment { first: *first, file, frame_locations: scanned.places };
             if let Some(FrameFlaw::Unreadable(reason)) = scanned.flaw {
                 return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
@@ -86,7 +87,10 @@ impl OpenedRaftLog {
             expected = Some(segment.end());
             segments.push_back(segment);
         }
-        if let (Some(mark), None) = (mark, segments.back()) {
+
+        if segments.is_empty()
+            && let Some(mark) = mark
+        {
             check_all_purged(dir, mark, purged)?;
         }
         let state = TableState::new(segments, purged);
@@ -116,7 +120,7 @@ fn check_follows(path: &Path, first: u64, expected: Option<u64>, purged: Option<
     if sound {
         return Ok(());
     }
-    let expected = expected.map_or(purged_end, |expected| expected.max(purged_end));
+    let expected = expected.unwrap_or(0).max(purged_end);
     let reason = format!("the segment starts with entry {first} of Raft's log, but entry {expected} was expected");
     Err(FileDamage { file: path.to_owned(), position: 0, offset: None, reason })
 }

@@ -164,7 +164,8 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        let first_removed = self.table.existing_range(last.map_or(0, |last| last.index + 1), u64::MAX).start;
+        let after_last = last.map_or(0, |last| last.index + 1);
+        let first_removed = self.table.existing_range(after_last, u64::MAX).start;
         self.run_command(|answer| WriterCommand::Truncate(first_removed, answer)).await
     }
 

@@ -51,11 +51,9 @@ impl SyncedFile {
 fn bytes(mark: SyncedPosition) -> [u8; LEN] {
     let mut bytes = [0; LEN];
     let (numbers, crc) = bytes.split_at_mut(16);
-    for (target, byte) in
-        numbers.iter_mut().zip(mark.segment.to_be_bytes().into_iter().chain(mark.position.to_be_bytes()))
-    {
-        *target = byte;
-    }
+    let (segment, position) = numbers.split_at_mut(8);
+    segment.copy_from_slice(&mark.segment.to_be_bytes());
+    position.copy_from_slice(&mark.position.to_be_bytes());
     crc.copy_from_slice(&crc32c::crc32c(numbers).to_be_bytes());
     bytes
 }
@@ -64,8 +62,10 @@ fn parse(bytes: &[u8]) -> Option<SyncedPosition> {
     let (segment, rest) = bytes.split_first_chunk::<8>()?;
     let (position, crc) = rest.split_first_chunk::<8>()?;
     let numbers = bytes.get(..16)?;
-    (crc == crc32c::crc32c(numbers).to_be_bytes())
-        .then(|| SyncedPosition { segment: u64::from_be_bytes(*segment), position: u64::from_be_bytes(*position) })
+    if crc != crc32c::crc32c(numbers).to_be_bytes() {
+        return None;
+    }
+    Some(SyncedPosition { segment: u64::from_be_bytes(*segment), position: u64::from_be_bytes(*position) })
 }
 
 #[cfg(test)]

@@ -75,6 +75,11 @@ impl TableState {
         Some((segment, *place))
     }
 
+    /// The size of an entry in bytes; 0 if it does not exist.
+    fn size_of(&self, index: u64) -> u64 {
+        self.locate(index).map_or(0, |(_, place)| u64::from(place.size))
+    }
+
     /// The last entry, or the last purged one if there is none.
     pub(super) fn last(&self) -> Option<LogId> {
         let last = self.segments.iter().rev().find(|segment| !segment.frame_locations.is_empty()).and_then(|segment| {
@@ -131,8 +136,8 @@ impl RaftLogTable {
         Self(RwLock::new(state))
     }
 
-    pub(super) fn with<T>(&self, look: impl FnOnce(&TableState) -> T) -> T {
-        look(&self.0.read())
+    pub(super) fn with<T>(&self, read: impl FnOnce(&TableState) -> T) -> T {
+        read(&self.0.read())
     }
 
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut TableState) -> T) -> T {
@@ -151,8 +156,7 @@ impl RaftLogTable {
 
     /// The size in bytes of the existing entries from `start` (inclusive) to `end` (exclusive).
     pub(crate) fn bytes(&self, start: u64, end: u64) -> u64 {
-        let size = |state: &TableState, index| state.locate(index).map_or(0, |(_, place)| u64::from(place.size));
-        self.existing_range(start, end).map(|index| self.with(|state| size(state, index))).sum()
+        self.existing_range(start, end).map(|index| self.with(|state| state.size_of(index))).sum()
     }
 
     /// The end (exclusive) of the entries from `start` (inclusive) on that together have at most `bytes` and are before
@@ -161,7 +165,7 @@ impl RaftLogTable {
         self.with(|state| {
             let mut total = 0;
             let fits = |index: &u64| {
-                total += state.locate(*index).map_or(0, |(_, place)| u64::from(place.size));
+                total += state.size_of(*index);
                 *index == start || total <= bytes
             };
             start + (start..end).take_while(fits).count() as u64
@@ -190,6 +194,7 @@ impl RaftLogTable {
             EntryPlace::Recent(entry) => return Ok(entry),
             EntryPlace::OnDisk(file, place) => (file, place),
         };
+
         let mut bytes = vec![0; place.size as usize + FRAME_HEADER_LEN];
         file.read_at(&mut bytes, place.position)?;
         let damage = |reason: String| FileDamage {

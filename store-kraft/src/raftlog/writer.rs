@@ -59,7 +59,10 @@ pub(super) fn segment_name(first: u64) -> String {
 
 pub(super) fn parse_segment_name(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".entries")?;
-    (digits.len() == 20 && digits.bytes().all(|b| b.is_ascii_digit())).then(|| digits.parse().ok()).flatten()
+    if digits.len() != 20 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse().ok()
 }
 
 pub(super) fn synced_path(dir: &Path) -> PathBuf {
@@ -124,6 +127,7 @@ impl RaftLogFiles {
         if full || !follows {
             self.roll(table, first)?;
         }
+
         let Some((segment, file, length)) = &mut self.last else { return Ok(()) };
         let flush_start = *length;
         self.buffer.clear();
@@ -140,6 +144,7 @@ impl RaftLogFiles {
             sizes.push(bytes.len());
             frame::put(&mut self.buffer, flush_start, &bytes);
         }
+
         file.write_at(&self.buffer, flush_start)?;
         file.sync()?;
         *length += self.buffer.len() as u64;

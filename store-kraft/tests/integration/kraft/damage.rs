@@ -288,9 +288,10 @@ async fn a_damaged_snapshot_is_written_again_from_the_log_with_and_without_a_cac
             }
             let snapshot = files(&dir.path().join("__cluster_metadata-0"), "checkpoint").pop().unwrap();
             let sound = fs::read(&snapshot).unwrap();
-            harm(sound.clone())
-                .map_or_else(|| fs::remove_file(&snapshot), |bytes| fs::write(&snapshot, bytes))
-                .unwrap();
+            match harm(sound.clone()) {
+                Some(bytes) => fs::write(&snapshot, bytes).unwrap(),
+                None => fs::remove_file(&snapshot).unwrap(),
+            }
             let log = open(dir.path()).await;
             assert!(log.recovery().rebuilt_snapshot.is_some() && log.image().same_metadata(&image), "{name}");
             assert!(fs::read(&snapshot).unwrap() == sound, "{name}: a broker may have fetched a part of the old file");

@@ -164,7 +164,11 @@ impl Quorum {
     }
 
     fn each_way_of(&self, id: NodeId, act: impl Fn(&Route)) {
-        self.ways.iter().filter(|((from, to), _)| *from == id || *to == id).for_each(|(_, way)| act(way));
+        for ((from, to), way) in &self.ways {
+            if *from == id || *to == id {
+                act(way);
+            }
+        }
     }
 
     /// Waits until one of the running controllers is the active leader, and returns it with its epoch.
