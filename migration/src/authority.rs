@@ -4,8 +4,8 @@
 //! | event | authority |
 //! | --- | --- |
 //! | elected | unchecked |
-//! | the first look at ZooKeeper finds no other controller, or ZooKeeper does not answer | assumed |
-//! | ZooKeeper refuses a write, a look or a claim because of another controller, or has more than the log | in doubt |
+//! | the first survey of ZooKeeper finds no other controller, or ZooKeeper does not answer | assumed |
+//! | ZooKeeper refuses a write, a survey or a claim because of another controller, or has more than the log | in doubt |
 //! | ZooKeeper is claimed | assumed |
 //!
 //! An outage of ZooKeeper leaves it as it is: it neither takes partitions offline nor ends a doubt.
@@ -17,7 +17,7 @@ use crate::driver::{DriverEvent, MarkerFinding};
 /// What a leader knows about its right to serve brokers while the log is in state MIGRATION.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LeaderAuthority {
-    /// It has not looked at ZooKeeper yet, which takes a few seconds at most. Changes wait.
+    /// It has not read ZooKeeper yet, which takes a few seconds at most. Changes wait.
     #[default]
     Unchecked,
     /// Nothing suggests that there is another controller.

@@ -518,7 +518,7 @@ impl DualWriter {
     /// Postpones those of these new topics whose names are still taken by deleted ones.
     async fn postpone_reused_topic_names(&mut self, names: Vec<&str>) {
         let unseen: Vec<_> = names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
-        // It is usually a matter of milliseconds, and only a look at everything finds a postponed topic again.
+        // It is usually a matter of milliseconds, and only reading everything finds a postponed topic again.
         let image = self.log.image();
         _ = tokio::time::timeout(TOPIC_DELETION_WAIT, self.deleted_topics.wait_until_free(&unseen, &image)).await;
         let taken = names.into_iter().filter(|name| self.deleted_topics.check_name(name, &image).is_err());

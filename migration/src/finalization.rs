@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | brokers | one is alive in `/brokers/ids`, is registered as a ZooKeeper-mode broker, or has replicas and does not run as a KRaft broker |
 //! | controllers | another voter has `zookeeper.metadata.migration.enable`, or has not announced it; not checked when an operator runs `finalize`, which works with the flag set |
-//! | divergence | a znode differs from what the log says, or the comparison looked at nothing |
+//! | divergence | a znode differs from what the log says, or the comparison covered nothing |
 //! | requests | an old tool has left a request in ZooKeeper that was not carried out |
 //! | lag | ZooKeeper lacks a record: POST_MIGRATION is appended at exactly the offset that ZooKeeper confirmed |
 //! | the application's | its [`FinalizationCheck`] objects |
@@ -106,7 +106,7 @@ impl fmt::Display for FinalizationBlocker {
                 if *znodes > first.len() as u64 { ", and more" } else { "" }
             ),
             Self::NothingCompared => f.write_str(
-                "the comparison with the metadata log looked at nothing, so it proves nothing: the store's \
+                "the comparison with the metadata log covered no entries, so it proves nothing: the store's \
                  `StoreProjection` is faulty",
             ),
             Self::IgnoredRequests(paths) => {
@@ -171,7 +171,7 @@ pub(crate) async fn run_finalization_check(
     Some(FinalizationOutcome::Refused(blockers))
 }
 
-/// The guards that need no look at ZooKeeper. `present` are the brokers in `/brokers/ids`, if known. `peers` are given
+/// The guards that need not read ZooKeeper. `present` are the brokers in `/brokers/ids`, if known. `peers` are given
 /// when the migration ends only because the flags are gone, not by an operator's request.
 pub(crate) fn blockers(
     image: &MetadataImage,

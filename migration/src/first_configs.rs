@@ -6,9 +6,9 @@
 //! that write, and afterwards it looks exactly like a client's removal of all configs.
 //!
 //! But a broker changes only the configs of topics that it knows (`ZkAdminManager.alterTopicConfigs`). So brokers learn
-//! of a new topic with configs a moment late, and the dual writer looks at the configs in that moment:
+//! of a new topic with configs a moment late, and the dual writer checks the configs in that moment:
 //!
-//! | the configs in ZooKeeper | at the time of the look, brokers | result |
+//! | the configs in ZooKeeper | at the time of the check, brokers | result |
 //! | --- | --- | --- |
 //! | are not empty | | they stay |
 //! | are empty | know no topic of that name | an accident: they are put back, unless they were written again since |
@@ -45,7 +45,7 @@ pub(crate) struct TopicDisclosure(Arc<watch::Sender<DisclosureProgress>>);
 struct DisclosureProgress {
     /// Brokers know no topic that is newer than this image.
     disclosed: MetadataImage,
-    /// The new topics up to here were looked at; `None` while no dual writer looks.
+    /// The new topics up to here were checked; `None` while no dual writer checks them.
     checked_exclusive: Option<Offset>,
 }
 
@@ -114,7 +114,7 @@ pub(crate) struct FirstConfigs {
     /// What ZooKeeper has acknowledged.
     written: MetadataImage,
     unchecked: BTreeMap<TopicId, Arc<str>>,
-    /// When the newest of them may be looked at.
+    /// When the newest of them may be checked.
     due: Instant,
 }
 
@@ -175,7 +175,7 @@ impl FirstConfigs {
             topics = empty.iter().map(|config| Arc::clone(&config.topic)).collect();
             for topic in &topics {
                 let code = MessageCode::ConfigsRestored.about(topic);
-                tracing::warn!(%code, %topic, "a broker that tried to create it too has emptied its configs: putting them back");
+                tracing::warn!(%code, %topic, "a broker that also tried to create this topic erased its configs: restoring them");
             }
             settings.restore_configs(image, empty).await?;
         }

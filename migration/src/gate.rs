@@ -60,8 +60,8 @@ use meter::{AlarmEvent, LagAlarm, millis};
 
 use crate::status::MigrationStatus;
 
-/// How often to look while ZooKeeper is behind, because its lag in time grows even without an update.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How often to measure the lag while ZooKeeper is behind, because its lag in time grows even without an update.
+const MEASURE_EVERY: Duration = Duration::from_millis(250);
 
 /// Permission for a write, which may have had to wait. Decide on the image as it is now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,11 +161,11 @@ impl Gate {
         let now = self.shared.now();
         let alarm_event = {
             let mut counters = self.shared.lock_counters();
-            let verdict = |seen| std::mem::discriminant(&admission(seen, WriteClass::Administrative, budget));
+            let decision = |seen| std::mem::discriminant(&admission(seen, WriteClass::Administrative, budget));
             self.shared.observation.send_if_modified(|present| {
-                // Waiting writes are woken only by changes that may affect the verdict, not by every step of the lag.
+                // Waiting writes are woken only by changes that may affect the decision, not by every step of the lag.
                 let before = std::mem::replace(present, observation);
-                before.phase != observation.phase || verdict(before) != verdict(observation)
+                before.phase != observation.phase || decision(before) != decision(observation)
             });
             let waits = counters.waiting > 0;
             counters.alarm.observe(observation, budget, waits, now)
@@ -207,7 +207,7 @@ impl Gate {
         loop {
             let out_of_time = tokio::select! {
                 biased;
-                // An update since the last look counts as unseen, so none is missed in between.
+                // An update since the last read counts as unseen, so none is missed in between.
                 _ = updates.changed() => false,
                 () = &mut deadline => true,
             };
@@ -285,7 +285,7 @@ impl Gate {
     /// Feeds the gate from a migration and its log, until one of them has ended.
     ///
     /// # Errors
-    /// The log's error, or `Unavailable` when the migration is gone. The gate keeps its last verdict.
+    /// The log's error, or `Unavailable` when the migration is gone. The gate keeps its last decision.
     pub async fn follow(&self, status: watch::Receiver<MigrationStatus>, log: Arc<dyn MetadataLog>) -> Error {
         self.follow_position(status, |status| status.store_position, log).await
     }
@@ -311,7 +311,7 @@ impl Gate {
                 grown = log.wait_for_commit(log_end) => if let Err(error) = grown {
                     return error;
                 },
-                () = sleep(LOOK_EVERY), if lag.is_none_or(|lag| lag.records > 0) => {}
+                () = sleep(MEASURE_EVERY), if lag.is_none_or(|lag| lag.records > 0) => {}
             }
         }
     }

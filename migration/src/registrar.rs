@@ -118,7 +118,7 @@ impl BrokerRegistrar {
                 let news = report.kept_out != kept_out;
                 if news {
                     for broker in &kept_out {
-                        tracing::warn!(%broker, "kept out of the log");
+                        tracing::warn!(%broker, "a broker is not registered in the metadata log, or stays fenced");
                     }
                 }
                 let moved = std::mem::replace(&mut report.log_end, at) != at;

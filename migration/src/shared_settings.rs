@@ -25,7 +25,7 @@ pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<Versi
         let name = record.record.name();
         match gathered.add(record) {
             Ok(full) => appends.extend(full),
-            // The look at ZooKeeper keeps such records back, and `status` names them.
+            // The reader of ZooKeeper keeps such records back, and `status` names them.
             Err(error) => tracing::error!(%error, record = name, "a record from ZooKeeper does not fit into a log"),
         }
     }

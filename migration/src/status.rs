@@ -49,7 +49,7 @@ pub struct MigrationStatus {
     pub waiting: Option<WaitCause>,
     /// What an operator should fix although the migration goes on, a sentence each.
     pub warnings: Vec<String>,
-    /// The kind of the failure in `reason`; `None` when the reason is a verdict on what was found.
+    /// The kind of the failure in `reason`; `None` when the reason is a finding, not a failure.
     pub blocked_by: Option<metadata_core::error::ErrorKind>,
     /// Failures in a row.
     pub attempt: u32,

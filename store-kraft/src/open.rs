@@ -248,7 +248,8 @@ fn check_topic_id(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
     match std::fs::read_to_string(&path) {
         Ok(found) if found.split_whitespace().eq(expected.split_whitespace()) => Ok(()),
         Ok(_) => {
-            let message = format!("{} is not that of the metadata topic; use another data directory", path.display());
+            let message =
+                format!("{} does not belong to the metadata topic; use another data directory", path.display());
             Err(Error::not_applied(ErrorKind::Invalid, message))
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(disk.replace(&path, expected.as_bytes())?),
@@ -613,9 +614,9 @@ async fn start(
     let supervisor = TaskSupervisor { health: health.clone(), raft: raft.clone() };
     let watermark = WatermarkCommitter { raft: raft.clone(), view: view_receiver.clone(), known: watermark };
     let mut tasks = vec![
-        supervisor.attend("following who leads", leading.run()),
+        supervisor.attend("tracking the leader", leading.run()),
         supervisor.attend("committing ZooKeeper's position", watermark.clone().run()),
-        supervisor.attend("spacing elections", back_off(raft.clone(), election_timeout)),
+        supervisor.attend("election backoff", back_off(raft.clone(), election_timeout)),
     ];
     if let Some(cache) = cache.clone() {
         let follow = update_cache_after_snapshots(cache, Arc::clone(&segments), view_receiver.clone());
@@ -641,7 +642,7 @@ async fn start(
         };
         tasks.push(supervisor.attend("answering other controllers", serve(listener, Arc::new(server))));
         let announce = announce(Arc::clone(&dialer), Arc::clone(&announcing));
-        tasks.push(supervisor.attend("speaking with other controllers", announce));
+        tasks.push(supervisor.attend("sending announcements to other controllers", announce));
         PeerServices { listens_at, dialer, roster, announcing }
     });
 
@@ -745,7 +746,7 @@ async fn start_voting(
         if !has_peers && voters != [own] {
             let ids = voters.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             let message = format!(
-                "this log is that of a quorum with the voters {ids}: say where this controller listens and where the others are"
+                "this log belongs to a quorum with the voters {ids}: configure this controller's listener and the voters' addresses"
             );
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }

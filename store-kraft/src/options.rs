@@ -157,7 +157,8 @@ impl QuorumTimeouts {
             return Ok(());
         }
         let message = format!(
-            "heartbeats each {} ms and elections after {} to {} ms can't be: each must be longer than the one before",
+            "invalid timeouts: the heartbeat interval ({} ms) and the minimum and maximum election timeouts ({} and {} ms) \
+             must be above 0, and each must be longer than the one before",
             heartbeat.as_millis(),
             election_min.as_millis(),
             election_max.as_millis()

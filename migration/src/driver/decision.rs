@@ -8,7 +8,7 @@
 
 use std::fmt;
 
-/// The log's state, judged after a linearizable look at its end.
+/// The log's state, judged after a linearizable read of its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum LogFinding {
     /// No metadata record was ever written.
@@ -55,7 +55,7 @@ impl PeerFlags {
     pub(crate) const ALL: [Self; 4] = [Self::Everywhere, Self::OutOfReach, Self::Mixed, Self::Nowhere];
 }
 
-/// What the look at ZooKeeper found.
+/// What the survey of ZooKeeper found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum MarkerFinding {
     /// ZooKeeper has not been read yet. Most rows don't need it, so a ZooKeeper that is switched off does no harm.
@@ -110,7 +110,7 @@ pub enum DriverDecision {
     WaitForControllers,
     /// Wait for the brokers; then claim and copy.
     WaitForBrokers,
-    /// Claim and copy without another look at the brokers: they passed the checks before the first claim, and have had
+    /// Claim and copy without checking the brokers again: they passed the checks before the first claim, and have had
     /// no controller since. Whatever has happened to them meanwhile could also have happened during a slow copy.
     ResumeCopy,
     /// Claim, bring ZooKeeper in step, dual-write.

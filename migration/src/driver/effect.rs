@@ -16,7 +16,7 @@ pub(crate) struct DriverOrder {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub(crate) enum DriverEffect {
-    /// Gather the facts for a decision: the image at the log's end, the flags and, if they call for it, a look at
+    /// Gather the facts for a decision: the image at the log's end, the flags and, if they call for it, a survey of
     /// ZooKeeper. Writes nothing. Answers `Surveyed`.
     Survey,
     /// Write the first records of an empty log, NONE among them. Answers `Bootstrapped`.

@@ -197,7 +197,7 @@ impl LogFinding {
 }
 
 impl MarkerFinding {
-    /// Judges the result of a look at ZooKeeper.
+    /// Judges the result of a survey of ZooKeeper.
     ///
     /// # Errors
     /// Errors that reveal nothing about the marker: ZooKeeper could not be read.

@@ -19,10 +19,10 @@ const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migra
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
 /// The reason while only the operator's order is missing.
-const AWAITS_ORDER: &str = "the checks have passed, and nothing is taken over until that is ordered";
+const AWAITS_ORDER: &str = "the checks have passed; waiting until the takeover is ordered";
 
 /// The same, once the role is taken.
-const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if the takeover was \
+const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it resumes if the takeover was \
     ordered or is ordered now, and a rollback undoes it";
 
 /// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.
@@ -49,9 +49,9 @@ pub(crate) struct MigrationDriver {
     /// Whether ZooKeeper's controller role was taken under this leadership, or by an earlier leader that did not finish
     /// the copy. Unlike the claim, this outlasts failures, because the role is not given back.
     pub(crate) holds_role: bool,
-    /// Why the migration is stalled, according to the last failure or verdict; cleared by progress.
+    /// Why the migration is stalled, according to the last failure or finding; cleared by progress.
     pub(crate) reason: Option<WaitReasons>,
-    /// The kind of the failure in `reason`; `None` when it is a verdict.
+    /// The kind of the failure in `reason`; `None` when it is a finding.
     pub(crate) failure_kind: Option<ErrorKind>,
     /// Failures in a row without progress; the pause before the next attempt grows with them.
     pub(crate) attempt: u32,
@@ -172,7 +172,7 @@ impl MigrationDriver {
             DriverEvent::BrokersJudged(ClaimReadiness::Waiting(brokers)) => {
                 self.note_setback(WaitReasons::of(brokers.iter().map(ToString::to_string)), None);
             }
-            // Another verdict replaces the last one. A failure stays the reason until there is progress.
+            // A new finding replaces the last one. A failure stays the reason until there is progress.
             DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. }) if self.failure_kind.is_none() => {
                 self.note_progress()
             }

@@ -113,19 +113,19 @@ fn a_first_migration_goes_from_an_empty_log_to_dual_write() {
     assert!(driver.claimed.is_some());
 }
 
-/// `ready()` is the verdict on an empty list of brokers.
+/// `ready()` is the readiness of an empty list of brokers.
 #[test]
 fn the_first_claim_needs_the_operators_go_in_the_present_epoch() {
     use DriverEffect::*;
     let given = |epoch| TakeoverPermit::Given(KRaftLeaderEpoch(epoch));
     let waits = &[Report, RetryLater][..];
-    for (what, at_verdict, after_rehearsal, expected) in [
+    for (what, at_assessment, after_rehearsal, expected) in [
         ("no order", TakeoverPermit::Missing, TakeoverPermit::Missing, [waits, waits]),
         ("an order under an earlier leadership", given(1), given(1), [waits, waits]),
         ("withdrawn during the rehearsal", given(2), TakeoverPermit::Missing, [&[Rehearse], waits]),
         ("an order that stands", given(2), given(2), [&[Rehearse], &[Claim]]),
     ] {
-        let mut driver = MigrationDriver { permit: at_verdict, ..MigrationDriver::default() };
+        let mut driver = MigrationDriver { permit: at_assessment, ..MigrationDriver::default() };
         step(&mut driver, gained(2));
         step(&mut driver, nothing_copied());
         let first = step(&mut driver, ready());
@@ -586,7 +586,7 @@ fn the_role_may_be_held_from_the_claim_on_until_zookeeper_shows_that_it_is_not()
 }
 
 #[test]
-fn a_failure_stays_the_reason_while_the_brokers_are_looked_at_again_and_a_verdict_does_not() {
+fn a_failure_stays_the_reason_while_the_brokers_are_checked_again_and_a_finding_does_not() {
     let mut driver = MigrationDriver::default();
     step(&mut driver, gained(1));
     step(&mut driver, nothing_copied());

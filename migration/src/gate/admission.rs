@@ -169,7 +169,7 @@ impl fmt::Display for DivergenceBudget {
     }
 }
 
-/// What is known at a moment, as input for the verdict.
+/// What is known at a moment, as input for the decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GateObservation {
     /// The phase of the migration.
@@ -179,7 +179,7 @@ pub struct GateObservation {
     pub lag: Option<StoreLag>,
 }
 
-/// The verdict on a write.
+/// The decision on a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GateDecision {
     /// It may be written now.

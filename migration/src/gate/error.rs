@@ -9,7 +9,7 @@ use super::admission::{DivergenceBudget, GateRefusal, LogPhase, WaitReason, Writ
 #[non_exhaustive]
 pub enum GateError {
     /// The write is not allowed in this phase of the migration.
-    #[error("{} writes are refused while the log says {phase}: {refusal}", class.name())]
+    #[error("{} writes are refused while the migration state is {phase}: {refusal}", class.name())]
     Refused {
         /// The class of the write.
         class: WriteClass,

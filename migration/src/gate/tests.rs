@@ -56,13 +56,13 @@ fn only_administrative_writes_in_migration_ever_wait() {
     for phase in LogPhase::ALL {
         for class in WriteClass::ALL {
             for lag in lags {
-                let verdict = admission(GateObservation { phase, lag }, class, BUDGET);
+                let decision = admission(GateObservation { phase, lag }, class, BUDGET);
                 let may_wait = phase == LogPhase::Migration && MAY_WAIT.contains(&class);
                 match lag {
-                    Some(lag) if may_wait && BUDGET.allows(lag) => assert_eq!(verdict, GateDecision::Pass),
-                    Some(lag) if may_wait => assert_eq!(verdict, GateDecision::Wait(WaitReason::OverBudget(lag))),
-                    None if may_wait => assert_eq!(verdict, GateDecision::Wait(WaitReason::LagUnknown)),
-                    _ => assert!(!matches!(verdict, GateDecision::Wait(_)), "{phase} {class:?} {lag:?}"),
+                    Some(lag) if may_wait && BUDGET.allows(lag) => assert_eq!(decision, GateDecision::Pass),
+                    Some(lag) if may_wait => assert_eq!(decision, GateDecision::Wait(WaitReason::OverBudget(lag))),
+                    None if may_wait => assert_eq!(decision, GateDecision::Wait(WaitReason::LagUnknown)),
+                    _ => assert!(!matches!(decision, GateDecision::Wait(_)), "{phase} {class:?} {lag:?}"),
                 }
             }
         }
@@ -109,7 +109,7 @@ fn version_record() -> FeatureLevelRecord {
 fn errors_say_what_why_and_how_kafka_says_it() {
     let refused = |phase, refusal| GateError::Refused { class: WriteClass::Administrative, phase, refusal };
     let frozen = refused(LogPhase::PreMigration, GateRefusal::Frozen);
-    assert!(frozen.to_string().contains("while the log says PRE_MIGRATION"), "{frozen}");
+    assert!(frozen.to_string().contains("while the migration state is PRE_MIGRATION"), "{frozen}");
     assert_eq!(frozen.kafka_error_code(), 41, "clients try again");
     let fixed = refused(LogPhase::Migration, GateRefusal::MetadataVersionFixed);
     assert_eq!(fixed.kafka_error_code(), 95);

@@ -124,7 +124,7 @@ pub trait BrokerChannel: Send + Sync {
     async fn list_topics(&self, receiver: &RequestReceiver) -> Result<HostedTopics> {
         Err(Error::not_applied(
             ErrorKind::Unavailable,
-            format!("this channel can't ask broker {} for them", receiver.id),
+            format!("this channel can't list the topics of broker {}", receiver.id),
         ))
     }
 

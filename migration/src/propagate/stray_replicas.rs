@@ -113,10 +113,10 @@ impl StrayReplicas {
             Ok(names) => {
                 let count = names.len();
                 let example = names.first();
-                tracing::warn!(%broker, count, example, "a broker has replicas of topics that don't exist; their names stay taken");
+                tracing::warn!(%broker, count, example, "a broker has replicas of topics that don't exist; their names can't be reused");
             }
             Err(reason) => {
-                tracing::warn!(%broker, %reason, "no topic can be created until a broker has listed its own")
+                tracing::warn!(%broker, %reason, "no topic can be created until this broker has listed its topics")
             }
         }
         inventory.strays = strays;

@@ -92,7 +92,7 @@ impl Default for RollbackOptions {
 /// A finished rollback: nothing of this log is left in ZooKeeper, and the log is sealed.
 #[derive(Debug, Clone)]
 pub struct RollbackOutcome {
-    /// The plan that was carried out. Its stage is `RolledBack` if everything was done before, and `NothingTaken` if
+    /// The plan that was carried out. Its start state is `RolledBack` if everything was done before, and `NothingTaken` if
     /// there was nothing to do.
     pub plan: RollbackPlan,
     /// Whether this call wrote to ZooKeeper.
@@ -167,7 +167,7 @@ pub async fn check_rollback(
     if objections == RollbackObjections::default() {
         return Ok(());
     }
-    Err(Error::not_applied(ErrorKind::Unsupported, "a rollback could cost messages now").with_source(objections))
+    Err(Error::not_applied(ErrorKind::Unsupported, "rolling back now could lose messages").with_source(objections))
 }
 
 /// Gives the role back. `handle` belongs to the migration that runs over the same log and ZooKeeper. Without one,
@@ -222,7 +222,7 @@ pub async fn roll_back(
     })
 }
 
-/// Makes a plan. While a migration runs, ZooKeeper may get records between the look at the log and the look at the
+/// Makes a plan. While a migration runs, ZooKeeper may get records between reading the log and reading the
 /// marker. That does not mean that the log is behind, as long as it has grown.
 async fn plan_with_retries(
     ports: &RollbackPorts,

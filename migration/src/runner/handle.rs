@@ -133,7 +133,7 @@ impl MigrationHandle {
     }
 
     /// Waits until the store has been asked what brokers have written, and the log has all of it that it can hold. A gate that
-    /// judges settings calls this first, because a new leader is in DUAL_WRITE before its first look. Once the migration is
+    /// judges settings calls this first, because a new leader is in DUAL_WRITE before it has first read them. Once the migration is
     /// finalized it returns at once.
     ///
     /// # Errors

@@ -376,9 +376,9 @@ impl Migration {
         let Some(KraftLeadership { id, epoch }) = self.driver.leadership else { return };
         let voters = self.shared.voters.borrow();
         let Some(voters) = voters.known() else { return };
-        let out_of_reach = self.zk_unreachable_since.map(|since| since.elapsed());
+        let unreachable_for = self.zk_unreachable_since.map(|since| since.elapsed());
         let state = self.shared.log.image().zk_migration_state();
-        if should_resign(state, id, out_of_reach, self.options.resign_after, voters) {
+        if should_resign(state, id, unreachable_for, self.options.resign_after, voters) {
             tracing::warn!(%epoch, "another voter reaches ZooKeeper, but this controller does not: it resigns");
             self.shared.log.resign(epoch);
         }
@@ -493,7 +493,7 @@ impl Migration {
                 let error = crate::failure::chain(error);
                 // A repeated failure is logged once.
                 if self.driver.reason != Some(error.clone().into()) {
-                    tracing::warn!(error, "order failed");
+                    tracing::warn!(error, "a step of the migration failed");
                 }
             }
             DriverEvent::RepairRequested => tracing::info!("claiming ZooKeeper again to make it equal to the log"),

@@ -38,7 +38,7 @@ const SYNC_ATTEMPTS_MAX: u32 = 10;
 
 /// The timeout of the first survey of ZooKeeper. No broker is registered or fenced before it, and trying to
 /// reach an unavailable ZooKeeper takes longer than a broker's session lasts.
-const FIRST_LOOK_MAX: Duration = Duration::from_secs(5);
+const FIRST_SURVEY_MAX: Duration = Duration::from_secs(5);
 
 /// How long after its start a controller may begin to lead with the permission to overrule. A follower never uses its
 /// permission up, and must not apply it to another incident days later.
@@ -105,7 +105,7 @@ pub(super) fn expected_of_controllers(
 }
 
 impl OrderContext {
-    /// The order to gather the facts for a decision. Only the `first` look of a leadership has a time limit, because
+    /// The order to gather the facts for a decision. Only the `first` survey of a leadership has a time limit, because
     /// ZooKeeper may be slow.
     pub(super) fn survey(
         self,
@@ -118,9 +118,9 @@ impl OrderContext {
             self.overrule_permitted.store(false, Ordering::Relaxed);
         }
         let options = options.clone();
-        let look_max = if first { FIRST_LOOK_MAX } else { Duration::MAX };
+        let survey_max = if first { FIRST_SURVEY_MAX } else { Duration::MAX };
         Box::pin(async move {
-            let facts = self.gather_facts(leadership, &options, look_max).await;
+            let facts = self.gather_facts(leadership, &options, survey_max).await;
             (event_or_failure(facts.map(DriverEvent::Surveyed)), claim)
         })
     }
@@ -129,7 +129,7 @@ impl OrderContext {
         &self,
         leadership: KraftLeadership,
         options: &MigrationOptions,
-        look_max: Duration,
+        survey_max: Duration,
     ) -> Result<DecisionFacts> {
         // A linearizable read, so that the image contains everything that an earlier leader committed.
         self.log.end().await?;
@@ -147,9 +147,9 @@ impl OrderContext {
         let mut facts = DecisionFacts { log, has_own_flag: own, peers, marker: MarkerFinding::NotAsked, refusal: None };
         if facts.decision() == DriverDecision::LookAtZooKeeper {
             let expected = self.expected_store_content();
-            let look = timeout(look_max, self.store.survey(&leadership, &expected));
-            let survey = look.await.unwrap_or_else(|_| {
-                let message = format!("ZooKeeper has not answered within {} s", look_max.as_secs());
+            let surveying = timeout(survey_max, self.store.survey(&leadership, &expected));
+            let survey = surveying.await.unwrap_or_else(|_| {
+                let message = format!("ZooKeeper has not answered within {} s", survey_max.as_secs());
                 Err(Error::not_applied(ErrorKind::Unavailable, message))
             });
             if let Ok(survey) = &survey {

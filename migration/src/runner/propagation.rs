@@ -134,7 +134,7 @@ impl PropagationSources {
             Ok(Ok(inherited)) => inherited,
             Ok(Err(error)) => {
                 let error = crate::failure::chain(&error);
-                tracing::warn!(error, "brokers are sent everything, not only what they lack");
+                tracing::warn!(error, "sending brokers the full metadata instead of an incremental update");
                 InheritedProgress::default()
             }
             Err(_) => InheritedProgress::default(),

@@ -35,7 +35,7 @@ pub(super) struct BrokerRegistry {
     settings: Arc<watch::Sender<RegistrySettings>>,
     /// The same as `brokers`, in the form that the registrar needs.
     present: Arc<watch::Sender<Option<PresentBrokers>>>,
-    /// Replicas by broker id, as of the last look at ZooKeeper's assignments.
+    /// Replicas by broker id, as of the last read of ZooKeeper's assignments.
     assigned: Arc<watch::Sender<BTreeMap<NodeId, u64>>>,
     service: BrokerServiceKind,
     /// Whether there is a channel, which probes brokers before the claim.
@@ -334,11 +334,11 @@ fn registers_in(log: LogFinding, served: bool) -> bool {
     }
 }
 
-/// Whether brokers are registered although the look at ZooKeeper, which decides, has failed. Once everything is copied
+/// Whether brokers are registered although the survey of ZooKeeper, which decides, has failed. Once everything is copied
 /// they depend on the log: a broker that dies must be fenced, and one that starts must be let in, for as long as
 /// ZooKeeper is unavailable.
 ///
-/// No broker is registered before the first look at ZooKeeper, nor if that look found another controller or newer
+/// No broker is registered before the first survey of ZooKeeper, nor if that survey found another controller or newer
 /// metadata: such a log may lack topics, and a KRaft broker that starts with it sets their replicas aside as strays.
 fn registers_without_decision(log: LogFinding) -> bool {
     log == LogFinding::Migration

@@ -81,7 +81,7 @@ impl WatchState<VoterAnnouncements> {
     }
 }
 
-/// The next report of a port, as a future that lives across turns of the loop: a look takes a few round trips, and if
+/// The next report of a port, as a future that lives across turns of the loop: a read takes a few round trips, and if
 /// it started over at every turn it might never finish.
 pub(super) type NextReport<P, T> = BoxFuture<'static, (P, Result<T>)>;
 

@@ -380,7 +380,7 @@ async fn a_restart_is_also_unseen_if_the_log_has_an_isr_of_another_run() {
     }
 }
 
-/// While a migration runs, ZooKeeper gets records that were appended after the look at the log.
+/// While a migration runs, ZooKeeper gets records that were appended after the log was read.
 #[tokio::test(start_paused = true)]
 async fn a_log_that_grew_during_the_look_is_not_one_that_is_behind() {
     let log = MemLog::new();

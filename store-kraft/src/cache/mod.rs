@@ -114,7 +114,7 @@ impl ImageCache {
         };
         let thread = match std::thread::Builder::new().name("kraft-cache".to_owned()).spawn(run) {
             Ok(handle) => CacheThread { handle, ended },
-            Err(error) => return (None, Some(format!("there is no thread for the cache: {error}"))),
+            Err(error) => return (None, Some(format!("can't start the cache's thread: {error}"))),
         };
         match receive(&open_result, wait_max) {
             Ok((true, trouble)) => (Some(Self::of(orders, thread, wait_max)), trouble),

@@ -35,7 +35,11 @@ impl IncomingSnapshot {
             None if offset == 0 => {
                 PartialSnapshot { vote, meta, file: machine.create_incoming_file().await?, length: 0 }
             }
-            None => return Err(io::Error::other(format!("the chunk at byte {offset} continues no snapshot"))),
+            None => {
+                return Err(io::Error::other(format!(
+                    "the chunk at byte {offset} does not continue the snapshot that is being received"
+                )));
+            }
         };
         partial.file.write_all(&data.0).await?;
         partial.file.flush().await?;

@@ -39,7 +39,7 @@ pub(crate) enum PeerError {
     Snapshot(io::Error),
     #[error("this controller's log has stopped")]
     Stopped,
-    #[error("it can't be asked: {0}")]
+    #[error("the request can't be encoded: {0}")]
     Encode(#[from] CodecError),
     #[error("controller {0} has no address, or this controller has no peers")]
     NoAddress(NodeId),

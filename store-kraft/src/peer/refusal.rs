@@ -24,7 +24,7 @@ pub(crate) enum PeerRefusal {
     )]
     Log { own: DirectoryId, other: DirectoryId },
     #[error(
-        "controller {0} is still a member of a log that was rolled back: unless it starts anew by itself, stop it and delete its \
+        "controller {0} is still a member of a log that was rolled back: unless it starts over by itself, stop it and delete its \
          data directory"
     )]
     EndedLog(NodeId),
@@ -58,7 +58,7 @@ pub(crate) enum PeerRefusal {
     NoAddress(NodeId),
     #[error("controller {0} has too many connections open")]
     TooMany(NodeId),
-    #[error("the controllers met so far can't be saved: {0}")]
+    #[error("the directory ids of the other controllers can't be saved: {0}")]
     Disk(String),
 }
 

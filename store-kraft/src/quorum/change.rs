@@ -141,7 +141,9 @@ impl MembershipChanger<'_> {
         let asked = timeout(REACH_WITHIN, dialer.probe_directory_id(id, address, probe)).await;
         dialer.roster().uninvite(id);
         let unreachable = |reason: String| {
-            let message = format!("controller {id} was not added: {reason}; start it there, waiting to be added");
+            let message = format!(
+                "controller {id} was not added: {reason}; start it at that address, so that it waits to be added"
+            );
             Error::not_applied(ErrorKind::Unavailable, message)
         };
         match asked {
@@ -167,7 +169,7 @@ impl MembershipChanger<'_> {
             return Ok(());
         }
         let message = format!(
-            "controller {id} follows, but is not a voter yet: it does not have the log yet, or this controller no longer leads; try again"
+            "controller {id} is an observer, but is not a voter yet: it has not caught up, or this controller is no longer the leader; try again"
         );
         Err(Error::not_applied(ErrorKind::Unavailable, message))
     }
@@ -246,7 +248,7 @@ impl MembershipChanger<'_> {
             Ok(Err(stopped)) => Err(Error::unknown(ErrorKind::Unavailable, stopped.to_string())),
             Err(_) => {
                 let message = format!(
-                    "the change of the members was not decided within {} s: is a majority of the voters there? Look at the \
+                    "the membership change was not committed within {} s: is a majority of the voters running? Check the \
                      members before you try again",
                     DECIDED_WITHIN.as_secs()
                 );
@@ -262,11 +264,11 @@ fn not_changed(error: ClientWriteError<RaftTypes>) -> Error {
         ClientWriteError::ChangeMembershipError(
             error @ (ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_)),
         ) => {
-            let message = format!("another change of the members is under way: {error}; try again");
+            let message = format!("another membership change is in progress: {error}; try again");
             Error::not_applied(ErrorKind::Conflict, message)
         }
         ClientWriteError::LogEntryDiscarded(_) => {
-            let message = "the leadership was lost before the change of the members was decided; look at the members";
+            let message = "the leadership was lost before the membership change was committed; check the members";
             Error::unknown(ErrorKind::Unavailable, message)
         }
         ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => {

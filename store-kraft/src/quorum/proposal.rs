@@ -125,13 +125,13 @@ impl From<StoredPosition> for Position {
 /// Why a batch was not written to the log. Every member gets the same answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum BatchRefusal {
-    #[error("the records were decided in epoch {decided}, the log is in epoch {present}")]
+    #[error("the records were created in epoch {decided}, but the log is in epoch {present}")]
     Epoch { decided: i32, present: i32 },
-    #[error("the records were to start at offset {expected}, the log ends at {end}")]
+    #[error("the records were expected to start at offset {expected}, but the log ends at {end}")]
     Offset { expected: i64, end: i64 },
     #[error("no transaction is open in this epoch: it was never begun, or was discarded")]
     NoTransaction,
-    #[error("the transaction has {staged} batches, its end says {said}; all of it was discarded")]
+    #[error("the transaction has {staged} batches, but its end record says {said}; all of it was discarded")]
     TransactionIncomplete { staged: u32, said: u32 },
     #[error("the transaction was discarded: {0}")]
     TransactionDiscarded(String),

@@ -292,8 +292,10 @@ pub(crate) fn active_epoch(leadership: LeaderAndEpoch) -> Option<KRaftLeaderEpoc
 /// The error for an append under an epoch in which this member is not the leader.
 pub(crate) fn fenced(decided: KRaftLeaderEpoch, active: Option<KRaftLeaderEpoch>) -> Error {
     let message = match active {
-        Some(active) => format!("the records were decided in epoch {decided}, this controller leads in epoch {active}"),
-        None => format!("the records were decided in epoch {decided}, this controller does not lead now"),
+        Some(active) => {
+            format!("the records were created in epoch {decided}, but this controller leads in epoch {active}")
+        }
+        None => format!("the records were created in epoch {decided}, but this controller does not lead now"),
     };
     Error::not_applied(ErrorKind::ControllerFenced, message)
 }

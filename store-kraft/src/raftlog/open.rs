@@ -164,7 +164,7 @@ fn check_torn(bytes: &[u8], place: &FileDamage, synced: u64) -> Result<(), FileD
         };
     }
     match frame::find_flush_start(bytes, 0, place.position + 1) {
-        Some(later) => damage(format!("a later entry is sound, at byte {later}")),
+        Some(later) => damage(format!("a later entry is valid, at byte {later}")),
         None => Ok(()),
     }
 }
@@ -191,7 +191,7 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
     let Some(mut rest) = bytes.strip_prefix(&SEGMENT_MAGIC) else {
         // The file is created and then its first bytes are written, so either may be all that reached the disk.
         if SEGMENT_MAGIC.starts_with(bytes) || bytes.iter().all(|byte| *byte == 0) {
-            scanned.flaw = Some(FrameFlaw::Torn("the segment was not begun to its end".to_owned()));
+            scanned.flaw = Some(FrameFlaw::Torn("the segment's header is incomplete".to_owned()));
             return Ok(scanned);
         }
         return Err(FormatError::new("it is not a segment of Raft's log, or one of a version that is not known here"));
@@ -217,14 +217,14 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
 fn parse_frame_location(bytes: &[u8], position: u64, index: u64) -> Result<(FrameLocation, u64), FrameFlaw> {
     let frame = frame::parse(bytes).map_err(|error| FrameFlaw::Torn(error.to_string()))?;
     if frame.flush_start > position {
-        let reason = format!("the frame says that its flush starts behind it, at byte {}", frame.flush_start);
+        let reason = format!("the frame says that its flush starts after it, at byte {}", frame.flush_start);
         return Err(FrameFlaw::Torn(reason));
     }
     let unreadable = |error| FrameFlaw::Unreadable(format!("entry {index} of Raft's log can't be read: {error}"));
     let entry = entry::decode(frame.entry).map_err(unreadable)?;
     if entry.log_id.index != index {
         let found = entry.log_id.index;
-        return Err(FrameFlaw::Torn(format!("entry {found} of Raft's log lies where entry {index} is expected")));
+        return Err(FrameFlaw::Torn(format!("found entry {found} of Raft's log where entry {index} is expected")));
     }
     let place = FrameLocation { term: entry.log_id.leader_id.term, position, size: frame.entry.len() as u32 };
     Ok((place, frame.size()))

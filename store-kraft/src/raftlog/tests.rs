@@ -221,7 +221,7 @@ fn damage_before_a_later_flush_is_refused_without_the_mark_too() {
         let mut flipped = sound.clone();
         flipped[at] ^= 1;
         fs::write(&last, &flipped).unwrap();
-        assert!(damage(dir.path()).reason.contains("a later entry is sound"), "byte {at}");
+        assert!(damage(dir.path()).reason.contains("a later entry is valid"), "byte {at}");
         let _ = fs::remove_file(dir.path().join("synced"));
     }
 }
