@@ -156,7 +156,7 @@ impl<'a> Rollout<'a> {
             return Ok(verdict);
         }
         self.console.print_event("checking the cluster and its machines");
-        let verdict = self.cluster.call("the check", BULK_WORK, |it| it.check()).await?;
+        let verdict = self.cluster.call("the check", BULK_WORK, |port| port.check()).await?;
         self.print_lines(&verdict.lines);
         self.console.print_event(&verdict.summary.clone()?);
         self.passed_check.replace(Some(verdict.clone()));
@@ -164,7 +164,9 @@ impl<'a> Rollout<'a> {
     }
 
     pub(crate) fn print_lines(&self, lines: &[String]) {
-        lines.iter().for_each(|line| self.console.print(line));
+        for line in lines {
+            self.console.print(line);
+        }
     }
 
     pub(crate) async fn confirm(&self, question: &str, not_done: &'static str) -> Result<(), Failure> {

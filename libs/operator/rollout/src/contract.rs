@@ -111,7 +111,8 @@ async fn order_kraft_mode(probe: &dyn BrokerProbe) -> Result<SwitchOrder, Failur
 }
 
 fn reverse(order: &SwitchOrder, target: SwitchTarget) -> SwitchOrder {
-    let expected_unused_file = (target == SwitchTarget::ZooKeeperMode).then(|| order.expected_file.clone());
+    let expected_unused_file =
+        if target == SwitchTarget::ZooKeeperMode { Some(order.expected_file.clone()) } else { None };
     SwitchOrder {
         target,
         expected_unused_file,
@@ -156,7 +157,7 @@ pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn Br
     assert!(brokers.tidy_up_after_rollback(BROKER).await.is_err());
     let state = brokers.read_state(BROKER).await?;
     assert!(state.is_running && probe.runs_new_release() && state.file == order.new_file);
-    assert_eq!(state.unused_file.map(|it| it.file).as_ref(), Some(&before.file));
+    assert_eq!(state.unused_file.map(|unused| unused.file).as_ref(), Some(&before.file));
     assert_eq!((state.zookeeper_file.as_ref(), state.kraft_file.as_ref()), (Some(&before.file), Some(&order.new_file)));
     switch(probe, &reverse(&order, SwitchTarget::ZooKeeperMode)).await?;
     let state = brokers.read_state(BROKER).await?;

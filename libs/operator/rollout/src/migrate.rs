@@ -35,8 +35,11 @@ impl Rollout<'_> {
         if !only_starts_controllers && !self.options.cancels_rollback {
             self.find_due_stage(&survey)?;
         }
+
         // Every run brings the controllers' files up to date, and starts those that are down.
-        if let Some(first) = list_stages(&self.route).next().filter(|_| !survey.controllers.is_any_handed_over()) {
+        if !survey.controllers.is_any_handed_over()
+            && let Some(first) = list_stages(&self.route).next()
+        {
             _ = self.run_stage(first, &survey).await?;
             survey = self.survey().await;
         }
@@ -48,17 +51,17 @@ impl Rollout<'_> {
         if only_starts_controllers && survey.direction() == RollDirection::Back {
             return Ok(survey);
         }
+
         let last = if self.options.restarts.among.is_empty() { until } else { until.min(StageName::Brokers) };
         let mut begun = Vec::new();
-        while let Some(stage) = self.find_due_stage(&survey)?.filter(|it| it.name() <= last) {
-            if begun.iter().any(|it| *it >= StageName::Takeover)
-                && stage.name() < StageName::Takeover
-                && survey.has_migration() == Ok(false)
-            {
+        while let Some(stage) = self.find_due_stage(&survey)?.filter(|stage| stage.name() <= last) {
+            let is_before_takeover_again =
+                stage.name() < StageName::Takeover && begun.iter().any(|name| *name >= StageName::Takeover);
+            if is_before_takeover_again && survey.has_migration() == Ok(false) {
                 return Err(Failure::blocked("the migration was rolled back meanwhile")
                     .next("find out who has done that; to begin anew, run the same command again"));
             }
-            match begun.iter().filter(|it| **it == stage.name()).count() {
+            match begun.iter().filter(|name| **name == stage.name()).count() {
                 0 => {}
                 ATTEMPTS_MAX => {
                     self.show(&survey);
@@ -67,6 +70,7 @@ impl Rollout<'_> {
                 }
                 _ => sleep(5 * POLL_INTERVAL).await,
             }
+
             begun.push(stage.name());
             let flow = self.run_stage(stage, &survey).await?;
             survey = self.survey().await;
@@ -110,7 +114,7 @@ impl Rollout<'_> {
             };
             return Err(Failure::blocked(format!("this can't be a trial: {why}")).next("leave out --trial"));
         }
-        Ok(list_stages(&self.route).find(|it| !it.is_done(survey)))
+        Ok(list_stages(&self.route).find(|stage| !stage.is_done(survey)))
     }
 
     async fn run_stage(&self, stage: &dyn MigrationStage, survey: &ClusterSurvey) -> StageResult {
@@ -120,18 +124,22 @@ impl Rollout<'_> {
 
     /// It waits for a finalization that is under way.
     pub(crate) async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
-        self.leader.call("the change of the direction", BULK_WORK, |it| it.set_direction(direction)).await
+        self.leader.call("the change of the direction", BULK_WORK, |port| port.set_direction(direction)).await
     }
 
     /// Adds to a failure that the cluster has no controller, because that is more urgent than whatever else has failed.
     pub(crate) async fn add_outage(&self, failure: Failure) -> Failure {
-        let survey = self.run_unless_interrupted(async { Ok(self.survey().await) }).await;
-        let outage =
-            survey.ok().filter(|it| it.has_migration() == Ok(true)).and_then(|it| it.require_controller().err());
-        match outage {
-            Some(outage) => outage.remedies().iter().cloned().fold(failure.why(outage.to_string()), Failure::next),
-            None => failure,
+        let Ok(survey) = self.run_unless_interrupted(async { Ok(self.survey().await) }).await else { return failure };
+        if survey.has_migration() != Ok(true) {
+            return failure;
         }
+        let Err(outage) = survey.require_controller() else { return failure };
+
+        let mut failure = failure.why(outage.to_string());
+        for step in outage.remedies() {
+            failure = failure.next(step.clone());
+        }
+        failure
     }
 
     /// A run has only succeeded if its last survey agrees.
@@ -142,7 +150,11 @@ impl Rollout<'_> {
         };
         self.show(&survey);
         survey.require_controller()?;
-        survey.roll().filter(|it| it.direction == RollDirection::Forward).map_or(Ok(()), |it| it.clients.check())?;
+        if let Some(roll) = survey.roll()
+            && roll.direction == RollDirection::Forward
+        {
+            roll.clients.check()?;
+        }
         self.judge_surveyed_restart(&survey).await?;
         if survey.stage().is_none() {
             survey.require_brokers_in_kraft_mode()?;
@@ -154,12 +166,13 @@ impl Rollout<'_> {
 impl ClusterSurvey {
     /// The last line of a run that has gone forwards.
     pub fn summarize(&self) -> String {
-        let is_fenced =
-            |id: &NodeId| self.modes.iter().flatten().any(|it| it.get(*id).is_some_and(RegisteredMode::is_fenced));
+        let is_fenced = |id: &NodeId| {
+            self.modes.iter().flatten().any(|modes| modes.get(*id).is_some_and(RegisteredMode::is_fenced))
+        };
         let absent: Vec<_> = self
             .brokers
             .iter()
-            .filter(|(id, state)| is_fenced(id) || !state.as_ref().is_ok_and(|it| it.is_running))
+            .filter(|(id, state)| is_fenced(id) || !state.as_ref().is_ok_and(|state| state.is_running))
             .map(|(id, _)| *id)
             .collect();
         if let Some(first) = absent.first() {

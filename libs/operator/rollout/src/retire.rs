@@ -20,26 +20,28 @@ impl Rollout<'_> {
                 .why("neither zk2kraft.toml nor the controllers know it")
                 .next("check the id; it may be retired already"));
         };
-        if state.as_ref().is_ok_and(|it| it.is_running)
-            || survey.zookeeper().is_some_and(|it| it.registered.contains(&id))
+        if state.as_ref().is_ok_and(|state| state.is_running)
+            || survey.zookeeper().is_some_and(|zookeeper| zookeeper.registered.contains(&id))
         {
             return Err(refusal
                 .why("it is running, or its session has not ended yet")
                 .next("check the id; if it is right, stop the broker, then run the same command again"));
         }
+
         if survey.controllers.is_any_handed_over() {
             survey.require_controller()?;
-            if survey.modes.clone().transpose()?.is_some_and(|it| it.get(id).is_some()) {
+            if survey.modes.clone().transpose()?.is_some_and(|modes| modes.get(id).is_some()) {
                 return Err(refusal
                     .why("Kafka's controllers still have its registration or its replicas")
                     .next(format!("move its replicas to other brokers, run `kafka-cluster.sh unregister --id {id} --bootstrap-server BROKER`, then run the same command again")));
             }
         } else if survey.has_migration()? {
-            self.leader.call(format!("the retirement of broker {id}"), 2 * LOOK, |it| it.retire_broker(id)).await?;
+            self.leader.call(format!("the retirement of broker {id}"), 2 * LOOK, |port| port.retire_broker(id)).await?;
         }
-        self.brokers.call_locally(|it| it.unlist_broker(id))?;
+
+        self.brokers.call_locally(|port| port.unlist_broker(id))?;
         // If this fails, the next `migrate` brings the copies up to date.
-        _ = self.save_setup(&survey.controllers.select(|it| it.has_program)).await;
+        _ = self.save_setup(&survey.controllers.select(|state| state.has_program)).await;
         Ok(())
     }
 }

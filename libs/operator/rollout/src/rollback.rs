@@ -17,13 +17,13 @@ use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 /// Until the controllers run, it is not known what their logs have. ZooKeeper may have been restored from a backup.
 fn are_logs_unknown(survey: &ControllerSurvey) -> bool {
     survey.can_be_undone().is_none()
-        && survey.count_data_dirs(|it| it == DataDirState::RolledBack) == 0
-        && !survey.has_majority(|it| it == DataDirState::Absent)
+        && survey.count_data_dirs(|dir| dir == DataDirState::RolledBack) == 0
+        && !survey.has_majority(|dir| dir == DataDirState::Absent)
 }
 
 /// What is left to do if most logs are lost, or belong to an earlier attempt.
 fn advise_without_majority(survey: &ClusterSurvey) -> String {
-    let step = if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, it)| it.is_switched()) {
+    let step = if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, state)| state.is_switched()) {
         "stop the controllers, move their data directories aside, and run the same command again"
     } else {
         GO_BACK_BY_HAND
@@ -87,19 +87,22 @@ impl Rollout<'_> {
     }
 
     fn plan_rollback(&self, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
-        let plans: Result<Vec<_>, _> = list_stages(&self.route).rev().map(|it| it.plan_undoing(self, survey)).collect();
-        Ok(plans?.concat())
+        let mut lines = Vec::new();
+        for stage in list_stages(&self.route).rev() {
+            lines.extend(stage.plan_undoing(self, survey)?);
+        }
+        Ok(lines)
     }
 
     /// Returns whether clients would notice anything.
     fn show_rollback_plan(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
         let lines = self.plan_rollback(survey)?;
         self.print_lines(&lines);
-        self.console.print(if lines.is_empty() {
-            "no broker depends on our controllers, so at most our files are left to remove"
+        if lines.is_empty() {
+            self.console.print("no broker depends on our controllers, so at most our files are left to remove");
         } else {
-            "Then our controllers are removed, with their logs."
-        });
+            self.console.print("Then our controllers are removed, with their logs.");
+        }
         Ok(!lines.is_empty())
     }
 
@@ -109,19 +112,23 @@ impl Rollout<'_> {
         let mut survey = self.begin_rollback().await?;
         if are_logs_unknown(&survey.controllers) {
             self.console.print_event("starting the controllers");
-            let has_log = |it: &SurveyedMachine| it.data_dir() == Some(DataDirState::Ours);
-            self.start_until(has_log, |it| !are_logs_unknown(it), &advise_without_majority(&survey)).await?;
+            let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
+            self.start_until(has_log, |controllers| !are_logs_unknown(controllers), &advise_without_majority(&survey))
+                .await?;
             survey = self.survey().await;
         }
         if self.show_rollback_plan(&survey)? {
             self.confirm("Type yes to go back:", "nothing was rolled back").await?;
         }
+
         // The question may have been on the screen for an hour.
         let controllers = self.survey_controllers().await;
-        if !controllers.is_finalized()
-            && controllers.leader().map_or(are_logs_unknown(&controllers), |it| !it.sealed)
-            && !controllers.has_majority(|it| it == DataDirState::Absent)
-        {
+        let may_go_forward = match controllers.leader() {
+            Some(leader) => !leader.sealed,
+            None => are_logs_unknown(&controllers),
+        };
+        let are_most_logs_absent = controllers.has_majority(|dir| dir == DataDirState::Absent);
+        if !controllers.is_finalized() && may_go_forward && !are_most_logs_absent {
             self.set_direction(RollDirection::Back).await?;
             self.wait_for_permits().await?;
         }
@@ -145,7 +152,7 @@ impl Rollout<'_> {
             // would end the permit, and that may be the very reason for going back.
             let own = self.name_permit_holder(RollDirection::Forward);
             if self.route.has_restarts_by_operator && permitted.values().any(|holder| *holder == own) {
-                self.leader.call("the return of the permit", LOOK, |it| it.return_permits(&own)).await?;
+                self.leader.call("the return of the permit", LOOK, |port| port.return_permits(&own)).await?;
             }
             let reasons = permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
@@ -155,23 +162,28 @@ impl Rollout<'_> {
 
     /// Our copies of a broker's file go last, once it is back. Returns whether there were any.
     async fn remove_copies(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
-        let is_back =
-            |id: &NodeId| survey.zookeeper().is_some_and(|it| !it.has_migration && it.registered.contains(id));
-        let due = survey.seen_brokers().filter(|(id, it)| {
-            it.has_traces()
-                && !it.is_switched()
-                && !it.file.has_migration_block()
-                && (is_back(id) || it.zookeeper_file.is_none())
+        let is_back = |id: &NodeId| {
+            survey.zookeeper().is_some_and(|zookeeper| !zookeeper.has_migration && zookeeper.registered.contains(id))
+        };
+        let due = survey.seen_brokers().filter(|(id, state)| {
+            let has_own_settings = !state.is_switched() && !state.file.has_migration_block();
+            let are_copies_unneeded = is_back(id) || state.zookeeper_file.is_none();
+            state.has_traces() && has_own_settings && are_copies_unneeded
         });
         let tidy_up = async |id| {
             self.brokers
-                .call(format!("the removal of our files beside broker {id}"), WORK, |it| it.tidy_up_after_rollback(id))
+                .call(format!("the removal of our files beside broker {id}"), WORK, |port| {
+                    port.tidy_up_after_rollback(id)
+                })
                 .await
         };
-        for_each_broker(due.map(|(id, _)| id), tidy_up)
-            .await
-            .into_iter()
-            .try_fold(false, |_, (_, result)| result.map(|()| true))
+
+        let mut has_removed = false;
+        for (_, result) in for_each_broker(due.map(|(id, _)| id), tidy_up).await {
+            result?;
+            has_removed = true;
+        }
+        Ok(has_removed)
     }
 
     fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<String, Failure> {
@@ -180,10 +192,12 @@ impl Rollout<'_> {
             return Err(again("ZooKeeper shows a migration again".to_owned()));
         }
         survey.require_controller()?;
-        let is_registered = |id| survey.zookeeper().is_some_and(|it| it.registered.contains(id));
+
+        let is_registered = |id| survey.zookeeper().is_some_and(|zookeeper| zookeeper.registered.contains(id));
         let mut left = Vec::new();
         let mut warnings = Vec::new();
         let announce_left_behind = |id| self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
+
         for (id, state) in &survey.brokers {
             match state {
                 Err(_) if self.may_leave_behind(*id) || is_registered(id) && !self.route.uses_migration_mode => {
@@ -211,6 +225,7 @@ impl Rollout<'_> {
                 Ok(_) => {}
             }
         }
+
         for machine in &survey.controllers.machines {
             match &machine.state {
                 Err(failure) => {
@@ -222,7 +237,10 @@ impl Rollout<'_> {
                 Ok(_) => {}
             }
         }
-        warnings.iter().for_each(|warning| self.console.print(&format!("WARNING: {warning}")));
+
+        for warning in &warnings {
+            self.console.print(&format!("WARNING: {warning}"));
+        }
         refuse_all(
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
             &left,

@@ -25,7 +25,7 @@ impl Rollout<'_> {
     }
 
     fn describe_towards(&self, direction: RollDirection, survey: &ClusterSurvey) -> Vec<String> {
-        render_screen(survey, direction, |id| self.controllers.call_locally(|it| it.name_log_command(id)))
+        render_screen(survey, direction, |id| self.controllers.call_locally(|port| port.name_log_command(id)))
     }
 
     pub(crate) fn show(&self, survey: &ClusterSurvey) {
@@ -43,20 +43,22 @@ impl ClusterSurvey {
     /// A broker that is starting has not opened its ports and log files yet. If it was killed, its old run is still in
     /// ZooKeeper meanwhile.
     fn has_started_in_kraft_mode(&self, id: NodeId) -> bool {
-        self.roll().is_none_or(|it| it.place_of(id) == RollPlace::InKraftMode)
+        self.roll().is_none_or(|roll| roll.place_of(id) == RollPlace::InKraftMode)
     }
 
     /// The codes of the screen's warnings, and of what the restarts wait for.
     pub fn list_warning_codes(&self) -> Vec<String> {
-        let is_down = |it: &ControllerState| {
-            it.status.is_none() && matches!(it.data_dir, DataDirState::Ours | DataDirState::KafkaStopped)
+        let is_down = |state: &ControllerState| {
+            state.status.is_none() && matches!(state.data_dir, DataDirState::Ours | DataDirState::KafkaStopped)
         };
         let mut codes = Vec::new();
-        codes.extend(self.controllers.select(is_down).iter().map(|it| MessageCode::ControllerDown.about(&it.host)));
-        codes.extend(self.controllers.leader().iter().flat_map(|it| it.warning_codes.clone()));
-        codes.extend(self.roll().iter().flat_map(|it| it.list_obstacle_codes()));
+        codes.extend(
+            self.controllers.select(is_down).iter().map(|machine| MessageCode::ControllerDown.about(&machine.host)),
+        );
+        codes.extend(self.controllers.leader().iter().flat_map(|status| status.warning_codes.clone()));
+        codes.extend(self.roll().iter().flat_map(|roll| roll.list_obstacle_codes()));
         for (id, state) in self.seen_brokers() {
-            let is_serving = self.roll().is_none_or(|it| it.place_of(id).is_serving());
+            let is_serving = self.roll().is_none_or(|roll| roll.place_of(id).is_serving());
             let can_be_judged = self.has_started_in_kraft_mode(id) || is_serving && state.service_fault.is_some();
             if state.is_switched() && !state.is_switching && can_be_judged {
                 codes.extend(find_warning(id, state).iter().flat_map(Failure::list_codes));
@@ -88,8 +90,9 @@ fn render_screen(
         (_, None) => "no controller leads, so how far it is can't be seen",
     };
     let mut lines = vec![format!("cluster {}: ZooKeeper -> {}    {way_back}", route.cluster, route.release)];
+
     let mut marks = ["now", "next"].into_iter();
-    let width = list_stages(route).map(|it| it.name().as_str().len() + 1).max().unwrap_or_default();
+    let width = list_stages(route).map(|stage| stage.name().as_str().len() + 1).max().unwrap_or_default();
     for stage in list_stages(route) {
         let is_done = now.is_none_or(|now| stage.name() < now);
         let mark = match direction {
@@ -103,78 +106,118 @@ fn render_screen(
                 .trim_end()
                 .to_owned(),
         );
-        if let Some(roll) = survey.roll().filter(|_| stage.name() == StageName::Brokers) {
+
+        if stage.name() == StageName::Brokers
+            && let Some(roll) = survey.roll()
+        {
             lines.extend(
                 roll.list_permits().iter().map(|(id, holder)| format!("{INDENT}{holder} restarts broker {id}")),
             );
             lines.extend(roll.list_obstacles().iter().map(|reason| format!("{INDENT}{reason}")));
-            let faults = roll.clients.faults.iter().filter(|_| direction == RollDirection::Forward);
-            lines.extend(faults.take(FAULTS_MAX).map(|fault| format!("{INDENT}HARMED: {}", fault.cause)));
+            if direction == RollDirection::Forward {
+                let faults = roll.clients.faults.iter().take(FAULTS_MAX);
+                lines.extend(faults.map(|fault| format!("{INDENT}HARMED: {}", fault.cause)));
+            }
         }
     }
-    lines.extend(list_warnings(survey).iter().flat_map(|it| labelled_lines("WARNING: ", it)));
-    for machine in controllers.select(|it| it.data_dir == DataDirState::Ours && it.status.is_none()) {
-        lines.extend(
-            name_log_command(machine.id)
-                .map(|it| format!("on {} `{it}` says why it is down; `zk2kraft migrate` starts it", machine.host)),
-        );
+
+    lines.extend(list_warnings(survey).iter().flat_map(|warning| labelled_lines("WARNING: ", warning)));
+    for machine in controllers.select(|state| state.data_dir == DataDirState::Ours && state.status.is_none()) {
+        if let Some(command) = name_log_command(machine.id) {
+            lines.push(format!("on {} `{command}` says why it is down; `zk2kraft migrate` starts it", machine.host));
+        }
     }
-    let why_none_leads =
-        controllers.newest_status().filter(|_| controllers.leader().is_none()).and_then(|it| it.reason.as_ref());
-    lines.extend(why_none_leads.into_iter().flat_map(|reason| labelled_lines("WAITING: ", reason)));
-    lines.extend(controllers.leader().into_iter().flat_map(describe_health));
+    if let Some(leader) = controllers.leader() {
+        lines.extend(describe_health(leader));
+    } else if let Some(status) = controllers.newest_status()
+        && let Some(why_none_leads) = &status.reason
+    {
+        lines.extend(labelled_lines("WAITING: ", why_none_leads));
+    }
     lines
 }
 
 /// What could not be seen, and what is wrong on the brokers' machines.
 fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
-    let of_controllers = survey.controllers.machines.iter().filter_map(|it| it.state.as_ref().err());
-    let unseen = of_controllers.chain(survey.zookeeper.iter().filter_map(|it| it.as_ref().err()));
-    let is_left_behind = survey.has_migration() == Ok(false);
-    let is_fenced = |id: &NodeId| {
-        survey.roll.is_none()
-            && survey.modes.iter().flatten().any(|it| it.get(*id).is_some_and(RegisteredMode::is_fenced))
-    };
-    let explain = |failure: &Failure| {
-        failure.remedies().iter().fold(failure.to_string(), |text, step| format!("{text}\n  next: {}", step.text))
-    };
-    let of_brokers = survey.brokers.iter().filter_map(|(id, state)| {
-        Some(match state {
-            Err(failure) => format!("broker {id} can't be seen: {failure}\n  next: {}", advise_on_absent_broker(*id)),
-            Ok(state) if state.is_switching => return None,
-            Ok(state) if state.is_switched() && is_left_behind => format!(
-                "broker {id} is set up for KRaft mode, which has no controllers: `zk2kraft rollback` returns it"
-            ),
-            Ok(state) if let Some(advice) = advise_on_replaced_file(state) => advice,
-            Ok(state)
-                if state.is_switched()
-                    && let Some(fault) = &state.service_fault =>
-            {
-                explain(fault)
+    let mut warnings = Vec::new();
+    for machine in &survey.controllers.machines {
+        if let Err(failure) = &machine.state {
+            warnings.push(failure.to_string());
+        }
+    }
+    if let Some(Err(failure)) = &survey.zookeeper {
+        warnings.push(failure.to_string());
+    }
+    for (id, state) in &survey.brokers {
+        match state {
+            Ok(state) => warnings.extend(describe_broker_trouble(survey, *id, state)),
+            Err(failure) => {
+                warnings.push(format!("broker {id} can't be seen: {failure}\n  next: {}", advise_on_absent_broker(*id)))
             }
-            Ok(state) if !state.is_running => format!("broker {id} is down: no process has {}", state.location),
-            Ok(_) if is_fenced(id) => format!("broker {id} has a process, but is not in the cluster"),
-            Ok(state) if state.is_switched() && survey.has_started_in_kraft_mode(*id) => {
-                explain(&find_warning(*id, state)?)
-            }
-            Ok(_) => return None,
-        })
-    });
+        }
+    }
     // The brokers of a StatefulSet share their faults.
-    let mut warnings = Vec::from_iter(unseen.map(ToString::to_string).chain(of_brokers));
     warnings.dedup();
     warnings
+}
+
+fn describe_broker_trouble(survey: &ClusterSurvey, id: NodeId, state: &BrokerState) -> Option<String> {
+    if state.is_switching {
+        return None;
+    }
+    if state.is_switched() && survey.has_migration() == Ok(false) {
+        return Some(format!(
+            "broker {id} is set up for KRaft mode, which has no controllers: `zk2kraft rollback` returns it"
+        ));
+    }
+    if let Some(advice) = advise_on_replaced_file(state) {
+        return Some(advice);
+    }
+    if state.is_switched()
+        && let Some(fault) = &state.service_fault
+    {
+        return Some(describe_with_remedies(fault));
+    }
+    if !state.is_running {
+        return Some(format!("broker {id} is down: no process has {}", state.location));
+    }
+
+    let is_fenced = survey.modes.iter().flatten().any(|modes| modes.get(id).is_some_and(RegisteredMode::is_fenced));
+    if survey.roll.is_none() && is_fenced {
+        return Some(format!("broker {id} has a process, but is not in the cluster"));
+    }
+    if state.is_switched() && survey.has_started_in_kraft_mode(id) {
+        return find_warning(id, state).as_ref().map(describe_with_remedies);
+    }
+    None
+}
+
+fn describe_with_remedies(failure: &Failure) -> String {
+    let mut text = failure.to_string();
+    for step in failure.remedies() {
+        text += &format!("\n  next: {}", step.text);
+    }
+    text
 }
 
 fn describe_health(status: &StatusReport) -> Vec<String> {
     let mut lines: Vec<_> = status.warnings.iter().flat_map(|warning| labelled_lines("WARNING: ", warning)).collect();
     lines.extend(
-        status.served.iter().flatten().flat_map(|it| it.list_obstacles()).map(|lack| format!("WARNING: {lack}")),
+        status
+            .served
+            .iter()
+            .flatten()
+            .flat_map(|served| served.list_obstacles())
+            .map(|lack| format!("WARNING: {lack}")),
     );
     // Before the takeover the reason is that it waits for the operator.
-    let reason =
-        status.reason.as_ref().filter(|_| !status.finalized && (status.lag_records.is_some() || status.taking_over));
-    lines.extend(reason.into_iter().flat_map(|reason| labelled_lines("WAITING: ", reason)));
+    let is_takeover_begun = status.lag_records.is_some() || status.taking_over;
+    if !status.finalized
+        && is_takeover_begun
+        && let Some(reason) = &status.reason
+    {
+        lines.extend(labelled_lines("WAITING: ", reason));
+    }
     if status.unrepresentable_count + status.held_back_count + status.foreign_writes > 0
         || !status.ignored_requests.is_empty()
     {
@@ -182,10 +225,12 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
             "WARNING: ZooKeeper and the log don't have the same metadata: see `zk2kraft status --details`".to_owned(),
         );
     }
-    lines.extend(status.lag_records.filter(|_| !status.finalized).map(|lag| match lag {
-        0 => "ZooKeeper is up to date".to_owned(),
-        _ => "ZooKeeper is behind".to_owned(),
-    }));
+    if !status.finalized
+        && let Some(lag) = status.lag_records
+    {
+        let line = if lag == 0 { "ZooKeeper is up to date" } else { "ZooKeeper is behind" };
+        lines.push(line.to_owned());
+    }
     lines
 }
 

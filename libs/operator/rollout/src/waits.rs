@@ -43,18 +43,19 @@ impl WaitTracker {
         if waited >= within {
             return Err(obstacle.while_doing(format!("gave up waiting after {}", format_duration(waited))));
         }
-        Ok((now >= self.next_report).then(|| {
-            self.next_report = now + REPORT_INTERVAL;
-            // A wait may last half an hour, so the ways on are named once it is clearly longer than usual.
-            let advises = (ADVICE_DELAY..ADVICE_DELAY + REPORT_INTERVAL).contains(&waited);
-            let advice: String = obstacle
-                .remedies()
-                .iter()
-                .filter(|it| advises && it.action.is_none())
-                .map(|it| format!("\n  if this lasts: {}", it.text))
-                .collect();
-            format!("waiting: {obstacle}{advice}")
-        }))
+        if now < self.next_report {
+            return Ok(None);
+        }
+        self.next_report = now + REPORT_INTERVAL;
+
+        let mut report = format!("waiting: {obstacle}");
+        // A wait may last half an hour, so the ways on are named once it is clearly longer than usual.
+        if (ADVICE_DELAY..ADVICE_DELAY + REPORT_INTERVAL).contains(&waited) {
+            for step in obstacle.remedies().iter().filter(|step| step.action.is_none()) {
+                report += &format!("\n  if this lasts: {}", step.text);
+            }
+        }
+        Ok(Some(report))
     }
 }
 
@@ -78,7 +79,11 @@ mod tests {
             let now = began + Duration::from_secs(seconds);
             let line = waits.report_or_time_out(Failure::blocked("a").next("b"), Duration::from_secs(600), now);
             assert_eq!(line.is_err(), seconds == 600);
-            assert_eq!(line.map_or_else(|it| it.to_string(), Option::unwrap_or_default), expected);
+            let text = match line {
+                Ok(report) => report.unwrap_or_default(),
+                Err(failure) => failure.to_string(),
+            };
+            assert_eq!(text, expected);
         }
     }
 }

@@ -22,7 +22,7 @@ pub(crate) const GO_BACK_BY_HAND: &str = "go back as in docs/guides/going-back.m
 
 /// The flag that accepts a finding for each of these things.
 pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) -> String {
-    format_acceptances(&Vec::from_iter(things.into_iter().map(|it| Acceptance::new(code, it))))
+    format_acceptances(&Vec::from_iter(things.into_iter().map(|thing| Acceptance::new(code, thing))))
 }
 
 /// The way back past brokers that can't be returned.
@@ -66,7 +66,7 @@ pub fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
 
 /// The refusal of a restart during which some partitions could not be written.
 pub fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item: Display>) -> Failure {
-    Failure::blocked(what).whys(reasons.into_iter().map(|it| it.to_string())).next(
+    Failure::blocked(what).whys(reasons.into_iter().map(|reason| reason.to_string())).next(
         "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or accept the pause, with `--accept TOO_FEW_REPLICAS:TOPIC`",
     )
 }
@@ -96,19 +96,32 @@ pub(crate) fn advise_on_retirement(id: NodeId) -> String {
 pub(crate) fn advise_on_replaced_file(
     BrokerState { file, kraft_file, copies, is_switching, .. }: &BrokerState,
 ) -> Option<String> {
-    (kraft_file.is_some() && !file.is_for_kraft_mode() && !is_switching)
-        .then(|| format!("the file for KRaft mode is gone or damaged: unless you go back, copy {copies}/server.properties into the folder above it, for the broker's user"))
+    if kraft_file.is_none() || file.is_for_kraft_mode() || *is_switching {
+        return None;
+    }
+    Some(format!(
+        "the file for KRaft mode is gone or damaged: unless you go back, copy {copies}/server.properties into the folder above it, for the broker's user"
+    ))
 }
 
 /// Why the migration should not go past a broker that serves in KRaft mode.
 pub(crate) fn find_objection(id: NodeId, state: &BrokerState) -> Option<Failure> {
-    let lack = (!state.losses.is_empty()).then(|| {
-        Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
-            .with_code(Acceptance::new(Code::LaunchDiffers, id))
-            .next(format!("correct that in its service or its kafka-env.sh, and restart it; or if that is meant, add \"LAUNCH_DIFFERS:{id}\" to `accept` in zk2kraft.toml"))
-    });
+    if let Some(fault) = &state.service_fault {
+        return Some(fault.clone());
+    }
     // Without our copies it is not known which file was edited, so that is only a warning on the screen.
-    state.service_fault.clone().or_else(|| find_ignored_edits(state).filter(|_| state.kraft_file.is_some())).or(lack)
+    if state.kraft_file.is_some()
+        && let Some(ignored_edits) = find_ignored_edits(state)
+    {
+        return Some(ignored_edits);
+    }
+    if state.losses.is_empty() {
+        return None;
+    }
+    let lack = Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
+            .with_code(Acceptance::new(Code::LaunchDiffers, id))
+            .next(format!("correct that in its service or its kafka-env.sh, and restart it; or if that is meant, add \"LAUNCH_DIFFERS:{id}\" to `accept` in zk2kraft.toml"));
+    Some(lack)
 }
 
 /// Fails with `summary` if there are any failures, and lists each of them, and each next step once.
@@ -118,7 +131,11 @@ pub(crate) fn refuse_all<'a>(summary: Failure, failures: impl IntoIterator<Item 
         return Ok(());
     }
     let summary = summary.whys(failures.iter().map(ToString::to_string));
-    let summary = summary.with_codes(failures.iter().flat_map(|it| it.list_codes()));
-    let steps = failures.iter().flat_map(|it| it.remedies());
-    Err(steps.fold(summary, |all, step| if all.remedies().contains(step) { all } else { all.next(step.clone()) }))
+    let mut summary = summary.with_codes(failures.iter().flat_map(|failure| failure.list_codes()));
+    for step in failures.iter().flat_map(|failure| failure.remedies()) {
+        if !summary.remedies().contains(step) {
+            summary = summary.next(step.clone());
+        }
+    }
+    Err(summary)
 }

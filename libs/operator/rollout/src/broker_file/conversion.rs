@@ -23,12 +23,13 @@ impl ConfigFile {
             "# For KRaft mode, made from {path}, which the broker no longer reads.\n{CHECKSUM_LINE}{}\n\n",
             self.sum_up_settings()
         );
+
         let mut text = header.clone();
         let mut added = settings.clone();
         for (key, entry) in split_entries(&own) {
             match key.as_deref().map(|key| (key, settings.get(key))) {
                 None => text += &entry,
-                Some((key, value)) if Properties::parse(&entry).is_ok_and(|it| it.get(key) == value) => {
+                Some((key, value)) if Properties::parse(&entry).is_ok_and(|parsed| parsed.get(key) == value) => {
                     added.remove(key);
                     text += &entry;
                 }
@@ -36,36 +37,68 @@ impl ConfigFile {
                 Some((key, None)) => text += &format!("# {key} is no longer used.\n"),
             }
         }
+
         let converted = Self(text).with_lines(&format!("# Added or changed for KRaft mode:\n{}", added.text()));
         // The lines were found by a simpler rule than Java's, so Java's has the last word.
-        if converted.parse().is_ok_and(|it| it == *settings) { converted } else { Self(header + &settings.text()) }
+        if converted.parse().is_ok_and(|parsed| parsed == *settings) {
+            return converted;
+        }
+        Self(header + &settings.text())
     }
 
     fn sum_up_settings(&self) -> String {
-        sum_up(&self.without_migration_block("").and_then(|it| it.parse()).unwrap_or_default().text())
+        sum_up(&self.without_migration_block("").and_then(|own| own.parse()).unwrap_or_default().text())
     }
 }
 
 /// The objection to edits of the operator's file that the file for KRaft mode lacks. Values are never shown.
 pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
     let BrokerState { location, file, zookeeper_file, kraft_file, .. } = state;
-    let unused = state.unused_file.as_ref().filter(|it| !it.file.0.is_empty() && !it.file.is_for_kraft_mode())?;
-    let subject = format!("{} was edited, but no longer counts", unused.location);
-    let (Some(before), Some(written)) = (zookeeper_file, kraft_file) else {
-        let sum = file.0.lines().find_map(|it| it.strip_prefix(CHECKSUM_LINE))?;
-        let [old, now] = [&unused.file, file].map(|it| it.parse().unwrap_or_default());
-        let is_converted = |key: &str| key.starts_with("zookeeper.") || file.0.contains(&format!("\n# {key} is "));
-        let keys =
-            Vec::from_iter(old.keys().filter(|key| old.get(key) != now.get(key) && !is_converted(key))).join(", ");
-        return (sum != unused.file.sum_up_settings() && !keys.is_empty()).then(|| {
-            Failure::blocked(format!("{subject}: {keys}"))
-                .with_code(MessageCode::EditIgnored)
-                .next(format!("make the same edit in {location}; if the two are meant to differ, delete the comment with the checksum there"))
-        });
+    let unused = state.unused_file.as_ref()?;
+    if unused.file.0.is_empty() || unused.file.is_for_kraft_mode() {
+        return None;
+    }
+
+    let (keys, remedy) = match (zookeeper_file, kraft_file) {
+        (Some(before), Some(written)) => (
+            list_edits_by_copies(before, &unused.file, written, file),
+            format!("make the same edit in {location} and restart that broker, or undo the edit"),
+        ),
+        _ => (
+            list_edits_by_checksum(&unused.file, file)?,
+            format!(
+                "make the same edit in {location}; if the two are meant to differ, delete the comment with the checksum there"
+            ),
+        ),
     };
-    let [before, edited] =
-        [before, &unused.file].map(|it| it.without_migration_block("").unwrap_or_else(|_| it.clone()));
-    let [before, edited, written, now] = [&before, &edited, written, file].map(|it| it.parse().unwrap_or_default());
+    if keys.is_empty() {
+        return None;
+    }
+    let what = format!("{} was edited, but no longer counts: {keys}", unused.location);
+    Some(Failure::blocked(what).with_code(MessageCode::EditIgnored).next(remedy))
+}
+
+/// The keys that differ between the two files, with commas. `None` unless the checksum in `in_use` shows that `unused` was edited.
+fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<String> {
+    let checksum = in_use.0.lines().find_map(|line| line.strip_prefix(CHECKSUM_LINE))?;
+    if checksum == unused.sum_up_settings() {
+        return None;
+    }
+
+    let old = unused.parse().unwrap_or_default();
+    let now = in_use.parse().unwrap_or_default();
+    let is_converted = |key: &str| key.starts_with("zookeeper.") || in_use.0.contains(&format!("\n# {key} is "));
+    let keys = old.keys().filter(|key| old.get(key) != now.get(key) && !is_converted(key));
+    Some(Vec::from_iter(keys).join(", "))
+}
+
+/// The keys that have changed from `before` to `edited`, and not from `written` to `now`, with commas.
+fn list_edits_by_copies(before: &ConfigFile, edited: &ConfigFile, written: &ConfigFile, now: &ConfigFile) -> String {
+    let before = parse_own_settings(before);
+    let edited = parse_own_settings(edited);
+    let written = written.parse().unwrap_or_default();
+    let now = now.parse().unwrap_or_default();
+
     let is_ignored = |key: &&str| {
         let is_only_for_zookeeper =
             key.starts_with("zookeeper.") || before.get(key).is_some() && written.get(key).is_none();
@@ -74,12 +107,14 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
             now.get(key) == edited.get(key) || before.get(key) != written.get(key) && now.get(key) != written.get(key);
         edited.get(key) != before.get(key) && !is_only_for_zookeeper && !is_repeated
     };
-    let keys = Vec::from_iter(BTreeSet::from_iter(before.keys().chain(edited.keys()).filter(is_ignored))).join(", ");
-    (!keys.is_empty()).then(|| {
-        Failure::blocked(format!("{subject}: {keys}"))
-            .with_code(MessageCode::EditIgnored)
-            .next(format!("make the same edit in {location} and restart that broker, or undo the edit"))
-    })
+    let keys = BTreeSet::from_iter(before.keys().chain(edited.keys()).filter(is_ignored));
+    Vec::from_iter(keys).join(", ")
+}
+
+/// A migration block that was edited counts as the operator's own.
+fn parse_own_settings(file: &ConfigFile) -> Properties {
+    let own = file.without_migration_block("").unwrap_or_else(|_| file.clone());
+    own.parse().unwrap_or_default()
 }
 
 #[cfg(test)]

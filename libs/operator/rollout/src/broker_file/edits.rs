@@ -39,30 +39,35 @@ pub(crate) struct ReturnedFile {
 /// Blocked: an edit can't be carried back, or the old file is not known.
 pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, Failure> {
     let BrokerState { location, file, unused_file, kraft_file, copies, .. } = state;
-    let (own, old_file) =
-        unused_file.as_ref().map_or((location, file), |UnusedFile { location, file }| (location, file));
-    let names_zookeeper = |file: &ConfigFile| file.has_setting("zookeeper.connect", |_| true);
+    let (own, old_file) = match unused_file {
+        Some(UnusedFile { location, file }) => (location, file),
+        None => (location, file),
+    };
     let now = file.parse().map_err(|failure| failure.while_doing(format!("{location} can't be read")))?;
+
+    let names_zookeeper = |file: &ConfigFile| file.has_setting("zookeeper.connect", |_| true);
     // The command line may name ZooKeeper instead.
-    if old_file.is_for_kraft_mode()
-        || !names_zookeeper(old_file)
-            && (old_file.0.is_empty() || state.zookeeper_file.as_ref().is_some_and(names_zookeeper))
-    {
-        return Err(Failure::blocked(format!("{own} is missing, or is not for ZooKeeper mode"))
-            .whys(
-                state
-                    .zookeeper_file
-                    .iter()
-                    .map(|_| format!("{copies}/old.properties is a copy from before the broker's restart")),
-            )
+    let must_name_zookeeper = old_file.0.is_empty() || state.zookeeper_file.as_ref().is_some_and(names_zookeeper);
+    if old_file.is_for_kraft_mode() || must_name_zookeeper && !names_zookeeper(old_file) {
+        let mut failure = Failure::blocked(format!("{own} is missing, or is not for ZooKeeper mode"));
+        if state.zookeeper_file.is_some() {
+            failure = failure.why(format!("{copies}/old.properties is a copy from before the broker's restart"));
+        }
+        return Err(failure
             .next("put its old file there, or move the link to its release back; then run the same command again"));
     }
     if file == old_file {
         return Ok(ReturnedFile { file: file.clone(), carried: Vec::new() });
     }
-    let Some(written_file) = kraft_file.as_ref().filter(|_| file.is_for_kraft_mode()) else {
-        return Err(Failure::blocked(format!("{location} or our copy of it is damaged, so your edits can't be found"))
+
+    let written_file = match kraft_file {
+        Some(written_file) if file.is_for_kraft_mode() => written_file,
+        _ => {
+            return Err(Failure::blocked(format!(
+                "{location} or our copy of it is damaged, so your edits can't be found"
+            ))
             .next(format!("make any such edits in {own}, and delete {location}; then run the same command again")));
+        }
     };
     let old = old_file.parse()?;
     let written = written_file.parse()?;
@@ -71,10 +76,12 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
         .chain(now.keys())
         .filter(|key| now.get(key) != written.get(key) && now.get(key) != old.get(key))
         .collect();
-    let is_portable =
-        |key: &&str| old.get(key) == written.get(key) && !ONLY_IN_KRAFT_MODE.iter().any(|it| key.starts_with(it));
+    let is_portable = |key: &&str| {
+        old.get(key) == written.get(key) && !ONLY_IN_KRAFT_MODE.iter().any(|prefix| key.starts_with(prefix))
+    };
     let (carried, mut refused): (Vec<_>, Vec<_>) = edited.into_iter().partition(is_portable);
     let returned = apply_edits(old_file, written_file, file, &carried);
+
     // The lines were found by a simpler rule than Java's, so Java's has the last word.
     let result = returned.parse()?;
     let expected = |key: &str| if carried.contains(&key) { now.get(key) } else { old.get(key) };
@@ -97,13 +104,13 @@ pub(super) fn split_entries(file: &ConfigFile) -> Vec<(Option<String>, String)> 
     let mut entries = Vec::<String>::new();
     let mut is_continued = false;
     for line in file.0.split_inclusive('\n') {
-        match entries.last_mut().filter(|_| is_continued) {
-            Some(entry) => entry.push_str(line),
-            None => entries.push(line.to_owned()),
+        match entries.last_mut() {
+            Some(entry) if is_continued => entry.push_str(line),
+            _ => entries.push(line.to_owned()),
         }
         let is_comment = !is_continued && line.trim_start().starts_with(['#', '!']);
-        is_continued = !is_comment
-            && line.trim_end_matches(['\r', '\n']).chars().rev().take_while(|it| *it == '\\').count() % 2 == 1;
+        let backslashes = line.trim_end_matches(['\r', '\n']).chars().rev().take_while(|last| *last == '\\').count();
+        is_continued = !is_comment && backslashes % 2 == 1;
     }
     let find_key = |entry: &str| Properties::parse(entry).ok()?.keys().next().map(str::to_owned);
     entries.into_iter().map(|entry| (find_key(&entry), entry)).collect()
@@ -111,10 +118,11 @@ pub(super) fn split_entries(file: &ConfigFile) -> Vec<(Option<String>, String)> 
 
 /// Takes these keys out of `old`, and appends the operator's own lines for them, together with any new comments.
 fn apply_edits(old: &ConfigFile, written: &ConfigFile, now: &ConfigFile, keys: &[&str]) -> ConfigFile {
-    let is_edited = |key: &Option<String>| key.as_deref().is_some_and(|it| keys.contains(&it));
-    let is_new = |text: &str| !text.is_empty() && !written.0.lines().chain(old.0.lines()).any(|it| it.trim() == text);
+    let is_edited = |key: &Option<String>| key.as_deref().is_some_and(|key| keys.contains(&key));
+    let is_new =
+        |text: &str| !text.is_empty() && !written.0.lines().chain(old.0.lines()).any(|line| line.trim() == text);
     let kept =
-        ConfigFile(split_entries(old).into_iter().filter(|(key, _)| !is_edited(key)).map(|(_, it)| it).collect());
+        ConfigFile(split_entries(old).into_iter().filter(|(key, _)| !is_edited(key)).map(|(_, entry)| entry).collect());
     let added =
         split_entries(now).into_iter().filter(|(key, text)| is_edited(key) || key.is_none() && is_new(text.trim()));
     match added.map(|(_, text)| text).collect::<String>().trim_end_matches('\n') {

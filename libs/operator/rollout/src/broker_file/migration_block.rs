@@ -20,7 +20,10 @@ pub fn select_migration_settings(id: NodeId, old: &Properties, in_kraft_mode: &P
     let keys =
         ["controller.quorum.voters", "controller.listener.names", "sasl.mechanism.controller.protocol", PROTOCOL_MAP];
     let needed = in_kraft_mode.iter().filter(|(key, _)| keys.contains(key) || key.starts_with(&listener));
-    let settings = needed.fold(Properties::new().with(ENABLE, true), |all, (key, value)| all.with(key, value));
+    let mut settings = Properties::new().with(ENABLE, true);
+    for (key, value) in needed {
+        settings = settings.with(key, value);
+    }
     match old.get("broker.id").map(str::trim) {
         // In migration mode a broker needs its id before it has read meta.properties.
         None | Some("-1") => settings.with("broker.id", id).with("broker.id.generation.enable", false),
@@ -34,14 +37,14 @@ pub(super) fn sum_up(lines: &str) -> String {
 
 /// Drops the empty line that came with the block.
 fn join_around_block(before: &str, after: &str) -> ConfigFile {
-    let before = before.strip_suffix("\n\n").filter(|it| after.is_empty() || it.ends_with('\n')).unwrap_or(before);
+    let before = before.strip_suffix("\n\n").filter(|rest| after.is_empty() || rest.ends_with('\n')).unwrap_or(before);
     ConfigFile(format!("{before}{after}"))
 }
 
 impl ConfigFile {
     /// Whether a broker starts in migration mode with this file. The settings may be ours or the operator's.
     pub fn has_migration_settings(&self) -> bool {
-        self.has_setting(ENABLE, |it| it.eq_ignore_ascii_case("true"))
+        self.has_setting(ENABLE, |value| value.eq_ignore_ascii_case("true"))
     }
 
     /// Whether it has migration settings that we have added.
@@ -58,23 +61,22 @@ impl ConfigFile {
     pub fn cut_migration_block(&self) -> Self {
         let Some((before, rest)) = self.0.split_once(FIRST_LINE) else { return self.clone() };
         let Some((_, last_line)) = rest.split_once(LAST_LINE) else { return self.clone() };
-        join_around_block(before, last_line.split_once('\n').map_or("", |(_, after)| after))
+        let (_checksum, after) = last_line.split_once('\n').unwrap_or((last_line, ""));
+        join_around_block(before, after)
     }
 
     /// # Errors
     /// The block was edited. `location` names the file.
     pub(crate) fn without_migration_block(&self, location: &str) -> Result<Self, Failure> {
         let Some((before, rest)) = self.0.split_once(FIRST_LINE) else { return Ok(self.clone()) };
-        let parts =
-            rest.split_once(LAST_LINE).map(|(lines, rest)| (lines, rest.split_once('\n').unwrap_or((rest, ""))));
-        let Some((_, (_, after))) = parts.filter(|(lines, (sum, _))| lines.trim().is_empty() || sum_up(lines) == *sum)
-        else {
-            return Err(Failure::blocked(format!(
-                "the migration settings in {location} were edited, and a rollback would remove them"
-            ))
-            .next("move what is to stay below them, and delete the other lines between their two comments; then run the same command again"));
-        };
-        Ok(join_around_block(before, after))
+        if let Some((lines, last_line)) = rest.split_once(LAST_LINE) {
+            let (checksum, after) = last_line.split_once('\n').unwrap_or((last_line, ""));
+            if lines.trim().is_empty() || sum_up(lines) == checksum {
+                return Ok(join_around_block(before, after));
+            }
+        }
+        Err(Failure::blocked(format!("the migration settings in {location} were edited, and a rollback would remove them"))
+            .next("move what is to stay below them, and delete the other lines between their two comments; then run the same command again"))
     }
 }
 

@@ -32,7 +32,7 @@ impl ConfigFile {
 
     /// The reverse of [`Self::new`].
     pub fn to_bytes(&self) -> Vec<u8> {
-        self.0.chars().filter_map(|it| u8::try_from(it).ok()).collect()
+        self.0.chars().filter_map(|character| u8::try_from(character).ok()).collect()
     }
 
     /// Its settings.
@@ -44,12 +44,13 @@ impl ConfigFile {
     }
 
     fn has_setting(&self, key: &str, is_meant: impl Fn(&str) -> bool) -> bool {
-        self.0.contains(key) && self.parse().is_ok_and(|it| it.get(key).is_some_and(|value| is_meant(value.trim())))
+        self.0.contains(key)
+            && self.parse().is_ok_and(|settings| settings.get(key).is_some_and(|value| is_meant(value.trim())))
     }
 
     /// Whether a broker starts in KRaft mode with it.
     pub fn is_for_kraft_mode(&self) -> bool {
-        self.has_setting("process.roles", |it| !it.is_empty())
+        self.has_setting("process.roles", |roles| !roles.is_empty())
     }
 
     /// The empty line in between ends a last line that is continued, or has no line break.

@@ -68,11 +68,9 @@ impl BrokerState {
 
     /// Whether a rollback has anything to undo or to remove there.
     pub fn has_traces(&self) -> bool {
-        self.is_switched()
-            || self.zookeeper_file.is_some()
-            || self.has_original_file
-            || self.has_leftovers
-            || self.file.has_migration_block()
+        let has_copies = self.zookeeper_file.is_some() || self.has_original_file;
+        let has_changed_settings = self.is_switched() || self.file.has_migration_block();
+        has_copies || has_changed_settings || self.has_leftovers
     }
 }
 
@@ -138,15 +136,18 @@ impl SwitchOrder {
         Self {
             target,
             expected_file: state.file.clone(),
-            expected_unused_file: state.unused_file.clone().map(|it| it.file),
+            expected_unused_file: state.unused_file.clone().map(|unused| unused.file),
             new_file,
         }
     }
 
     /// Whether `new_file` differs from what is in its place. The operator's file is not touched otherwise.
     pub fn writes_file(&self) -> bool {
-        let returns_to = self.expected_unused_file.as_ref().filter(|_| self.target == SwitchTarget::ZooKeeperMode);
-        self.new_file != *returns_to.unwrap_or(&self.expected_file)
+        let replaced = match &self.expected_unused_file {
+            Some(own_file) if self.target == SwitchTarget::ZooKeeperMode => own_file,
+            _ => &self.expected_file,
+        };
+        self.new_file != *replaced
     }
 }
 

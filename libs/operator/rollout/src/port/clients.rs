@@ -85,8 +85,8 @@ impl RefusedClient {
 
     /// For example `User:alice at 10.0.0.7 for Topic orders`.
     pub fn describe(&self) -> String {
-        let user = self.user.as_ref().map(|it| format!("{it} at ")).unwrap_or_default();
-        let resource = self.resource.as_ref().map(|it| format!(" for {it}")).unwrap_or_default();
+        let user = self.user.as_ref().map(|user| format!("{user} at ")).unwrap_or_default();
+        let resource = self.resource.as_ref().map(|resource| format!(" for {resource}")).unwrap_or_default();
         let moment = if self.is_in_handshake { " in the handshake" } else { "" };
         format!("{user}{}{resource}{moment}", self.address)
     }

@@ -28,6 +28,7 @@ pub(crate) fn decide_next_step(
     }
     roll.check_nothing_lost()?;
     roll.check_none_vanished(restarted, question.at_once)?;
+
     // A broker that is down can be started while partitions lack replicas, because that takes none offline. One may be
     // down because an earlier roll was interrupted.
     let unregistered = restarted.iter().filter(|id| !roll.place_of(**id).is_migrated()).count();
@@ -37,12 +38,14 @@ pub(crate) fn decide_next_step(
     if !down.is_empty() {
         return Ok(RollStep::Restart(down));
     }
+
     let mut reasons = Vec::new();
     for id in restarted {
         reasons.extend(list_unmet_conditions(roll, *id)?);
     }
     reasons.extend(roll.list_obstacles().into_iter().map(WaitReason::Cluster));
     reasons.extend(away.iter().filter_map(|id| find_start_obstacle(roll, *id)));
+
     let remaining = among(roll.list(RollPlace::is_remaining));
     if remaining.is_empty() {
         let not_registered = among(roll.list(|place| place == RollPlace::NotRegistered));
@@ -55,6 +58,7 @@ pub(crate) fn decide_next_step(
     if !reasons.is_empty() {
         return Ok(RollStep::Wait(remove_repetitions(reasons)));
     }
+
     if remaining.is_empty() {
         return Ok(RollStep::Done);
     }

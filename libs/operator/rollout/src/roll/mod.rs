@@ -27,7 +27,7 @@ use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use self::wait_reason::WaitReason;
-use self::watch::RollWatch;
+use self::watch::{ClusterView, RollWatch};
 use crate::Rollout;
 use crate::waits::WaitTracker;
 use crate::wording::too_few_replicas;
@@ -85,6 +85,16 @@ pub(crate) enum RollStep {
     Wait(Vec<WaitReason>),
     /// None of the brokers that remain can be restarted, and waiting does not help.
     Stuck(Vec<RollObstacle>),
+}
+
+/// What came of one [`RollStep`].
+enum StepOutcome {
+    /// The roll is over.
+    Done,
+    /// Something has changed, so the next step is decided at once.
+    Advanced,
+    /// The roll waits for the end of this.
+    HeldUp(Failure),
 }
 
 /// One rolling restart.
@@ -161,35 +171,62 @@ impl<'a> BrokerRoll<'a> {
             let began = Instant::now();
             let view = watch.look_at_cluster().await;
             let pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE, PAUSE_MAX);
-            let obstacle = match view {
-                Err(failure) => self.tolerate_outage(failure).await?,
-                Ok(view) => match watch.decide(&view).await? {
-                    RollStep::Done => return Ok(()),
-                    RollStep::Stop => return Err(watch.describe_interruption()),
-                    RollStep::Stuck(reasons) => {
-                        return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
-                    }
-                    RollStep::Wait(reasons) => watch.explain_wait(&reasons),
-                    RollStep::Restart(ids) => match self.prepare_turn(&ids, &view, watch).await {
-                        Ok(turn) => {
-                            if let Some(turn) = turn {
-                                self.take_turn(turn, watch)
-                                    .await
-                                    .or_else(|failure| watch.leave_behind(&ids, failure))?;
-                            }
-                            waits = WaitTracker::begin(Instant::now());
-                            failing_since = None;
-                            continue;
-                        }
-                        Err(failure) if failure.exit() == ExitStatus::Blocked => failure,
-                        Err(failure) if failing_since.get_or_insert(began).elapsed() < RETRY_TIMEOUT => failure,
-                        Err(failure) => watch.leave_behind(&ids, failure.clone()).map(|()| failure)?,
-                    },
-                },
+
+            let progress = match view {
+                Ok(view) => self.take_step(&view, watch, began, &mut failing_since).await?,
+                Err(failure) => StepOutcome::HeldUp(self.tolerate_outage(failure).await?),
             };
-            self.rollout.keep_waiting(&mut waits, obstacle, within)?;
-            sleep(pause).await;
+            match progress {
+                StepOutcome::Done => return Ok(()),
+                StepOutcome::Advanced => {
+                    waits = WaitTracker::begin(Instant::now());
+                    failing_since = None;
+                }
+                StepOutcome::HeldUp(obstacle) => {
+                    self.rollout.keep_waiting(&mut waits, obstacle, within)?;
+                    sleep(pause).await;
+                }
+            }
         }
+    }
+
+    /// Decides on the next step, and takes it. The poll for `view` `began` at that time, and `failing_since` is when the preparation of
+    /// this turn first failed.
+    async fn take_step(
+        &self,
+        view: &ClusterView,
+        watch: &mut RollWatch<'_>,
+        began: Instant,
+        failing_since: &mut Option<Instant>,
+    ) -> Result<StepOutcome, Failure> {
+        let ids = match watch.decide(view).await? {
+            RollStep::Done => return Ok(StepOutcome::Done),
+            RollStep::Stop => return Err(watch.describe_interruption()),
+            RollStep::Stuck(reasons) => {
+                return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
+            }
+            RollStep::Wait(reasons) => return Ok(StepOutcome::HeldUp(watch.explain_wait(&reasons))),
+            RollStep::Restart(ids) => ids,
+        };
+
+        let failure = match self.prepare_turn(&ids, view, watch).await {
+            Ok(Some(turn)) => {
+                if let Err(failure) = self.take_turn(turn, watch).await {
+                    watch.leave_behind(&ids, failure)?;
+                }
+                return Ok(StepOutcome::Advanced);
+            }
+            Ok(None) => return Ok(StepOutcome::Advanced),
+            Err(failure) => failure,
+        };
+
+        if failure.exit() != ExitStatus::Blocked {
+            let first_failure = failing_since.get_or_insert(began);
+            if first_failure.elapsed() >= RETRY_TIMEOUT {
+                watch.leave_behind(&ids, failure.clone())?;
+            }
+        }
+        Ok(StepOutcome::HeldUp(failure))
     }
 
     /// Returns the failure of a look as something to wait for, unless waiting can't help.
@@ -198,7 +235,7 @@ impl<'a> BrokerRoll<'a> {
             return Err(failure);
         }
         if self.authority == RollAuthority::OurControllers
-            && self.rollout.survey_controllers().await.has_majority(|it| it != crate::port::DataDirState::Ours)
+            && self.rollout.survey_controllers().await.has_majority(|dir| dir != crate::port::DataDirState::Ours)
         {
             return Err(Failure::blocked("another operator has rolled back or handed over meanwhile")
                 .next("look at `zk2kraft status`, then run the same command again"));

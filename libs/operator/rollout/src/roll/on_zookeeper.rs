@@ -90,16 +90,19 @@ impl ClusterMembers {
     }
 
     pub(crate) fn mode_of(&self, id: NodeId) -> MemberMode {
-        self.brokers.get(&id).map_or(MemberMode::Absent, |it| it.mode)
+        match self.brokers.get(&id) {
+            Some(member) => member.mode,
+            None => MemberMode::Absent,
+        }
     }
 
     pub(crate) fn list(&self, mode: MemberMode) -> Vec<NodeId> {
-        self.brokers.iter().filter(|(_, it)| it.mode == mode).map(|(id, _)| *id).collect()
+        self.brokers.iter().filter(|(_, member)| member.mode == mode).map(|(id, _)| *id).collect()
     }
 
     /// The brokers that don't serve, or have a replica that is out of sync.
     pub(super) fn list_out_of_sync(&self) -> Vec<NodeId> {
-        self.brokers.iter().filter(|(_, it)| it.sync == ReplicaSync::OutOfSync).map(|(id, _)| *id).collect()
+        self.brokers.iter().filter(|(_, member)| member.sync == ReplicaSync::OutOfSync).map(|(id, _)| *id).collect()
     }
 
     pub(super) fn is_serving(&self, id: NodeId) -> bool {
@@ -108,7 +111,7 @@ impl ClusterMembers {
 
     /// Whether a broker that was restarted has registered as it should.
     pub(super) fn has_arrived(&self, id: NodeId) -> bool {
-        self.brokers.get(&id).is_some_and(|it| it.mode == MemberMode::OnZooKeeper && !it.has_open_permit)
+        self.brokers.get(&id).is_some_and(|member| member.mode == MemberMode::OnZooKeeper && !member.has_open_permit)
     }
 }
 
@@ -179,18 +182,21 @@ pub(crate) fn list_needs(
 ) -> Result<Vec<(NodeId, BrokerNeed)>, Failure> {
     let mut needs = Vec::new();
     for (id, state) in machines {
+        let is_in_place = goal == RollGoal::ZooKeeper && members.mode_of(*id) == MemberMode::OnZooKeeper;
+        let can_be_left = goal.is_backwards() && may_be_left(*id);
         match state {
-            Ok(state) if may_be_left(*id) && goal.is_backwards() && is_beyond_help(goal, *id, state, members) => {}
+            Ok(state) if can_be_left && is_beyond_help(goal, *id, state, members) => {}
             Ok(state) => needs.push((*id, BrokerNeed::of(goal, *id, state, members))),
-            Err(_)
-                if goal == RollGoal::ZooKeeper && members.mode_of(*id) == MemberMode::OnZooKeeper
-                    || goal.is_backwards() && may_be_left(*id) => {}
+            Err(_) if is_in_place || can_be_left => {}
             Err(failure) => {
                 let failure = failure
                     .clone()
                     .while_doing(format!("broker {id} can't be seen"))
                     .next(advise_on_absent_broker(*id));
-                return Err(if goal.is_backwards() { failure.next(advise_on_leaving_behind([id])) } else { failure });
+                if goal.is_backwards() {
+                    return Err(failure.next(advise_on_leaving_behind([id])));
+                }
+                return Err(failure);
             }
         }
     }
@@ -205,11 +211,14 @@ pub(crate) fn decide_next_step(
     restarted: &BTreeSet<NodeId>,
     is_interrupted: bool,
 ) -> RollStep {
-    let select = |need| needs.iter().filter(move |(id, it)| *it == need && !restarted.contains(id)).map(|(id, _)| *id);
+    let select =
+        |need| needs.iter().filter(move |(id, other)| *other == need && !restarted.contains(id)).map(|(id, _)| *id);
     let late: Vec<_> = restarted.iter().copied().filter(|id| !members.has_arrived(*id)).collect();
+    let mut out_of_turn = select(BrokerNeed::Start).next();
     // Clients may still use a broker that only the controllers can't reach, so those go one at a time too.
-    let out_of_turn =
-        select(BrokerNeed::Start).chain(select(BrokerNeed::Replacement).filter(|_| late.is_empty())).next();
+    if out_of_turn.is_none() && late.is_empty() {
+        out_of_turn = select(BrokerNeed::Replacement).next();
+    }
     if is_interrupted && (restarted.is_empty() || out_of_turn.is_some()) {
         return RollStep::Stop;
     }

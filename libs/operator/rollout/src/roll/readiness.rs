@@ -27,7 +27,9 @@ pub(super) fn list_unmet_conditions(roll: &RollReport, broker: NodeId) -> Result
         RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper => Some(WaitReason::StillOnZooKeeper(broker)),
         RollPlace::NotRegistered => Some(WaitReason::NotRegistered(broker)),
     };
-    Ok(of_itself.into_iter().chain(roll.list_obstacles().into_iter().map(WaitReason::Cluster)).collect())
+    let mut reasons = Vec::from_iter(of_itself);
+    reasons.extend(roll.list_obstacles().into_iter().map(WaitReason::Cluster));
+    Ok(reasons)
 }
 
 #[cfg(test)]

@@ -61,11 +61,13 @@ impl<'a> BrokerRoll<'a> {
         }
         report.check_nothing_lost()?;
         report.check_compared(|id| self.question.is_about(id))?;
+
         let is_due = |id: &NodeId| self.question.is_about(*id) && report.permit_holder(*id).is_none();
         let due: Vec<NodeId> = report.list(RollPlace::is_remaining).into_iter().filter(is_due).collect();
         if due.is_empty() {
             return Ok(Vec::new());
         }
+
         self.rollout.console.print_event(&format!("reading the configurations of {}", counted(due.len(), "broker")));
         let mut remarks = BTreeMap::<String, Vec<NodeId>>::new();
         let mut failures = Vec::new();
@@ -76,7 +78,9 @@ impl<'a> BrokerRoll<'a> {
             match derived.map_err(|failure| failure.while_doing(format!("broker {id}"))) {
                 Ok((config, _)) => {
                     self.question.min_in_sync = self.question.min_in_sync.max(config.min_in_sync);
-                    config.remarks.into_iter().for_each(|remark| remarks.entry(remark).or_default().push(id));
+                    for remark in config.remarks {
+                        remarks.entry(remark).or_default().push(id);
+                    }
                 }
                 Err(failure) if report.place_of(id).is_away() => {
                     failures.push(failure.next(advise_on_absent_broker(id)))
@@ -85,12 +89,14 @@ impl<'a> BrokerRoll<'a> {
             }
         }
         refuse_all(Failure::failed("no broker was restarted, because some are not ready"), &failures)?;
+
         // Now the files have shown how many replicas must be in sync.
         let report = self.rollout.assess_roll(&self.question).await?;
         let unavailable = report.list_unavailable(|id| due.contains(&id));
         if !unavailable.is_empty() {
             return Err(too_few_replicas("no broker was restarted, because some can't be spared", unavailable));
         }
+
         let mut lines: Vec<_> =
             remarks.iter().map(|(remark, ids)| format!("{remark} ({})", name_brokers(ids))).collect();
         lines.extend(
@@ -122,7 +128,7 @@ impl<'a> BrokerRoll<'a> {
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         self.rollout
             .leader
-            .call(format!("the controller's look at broker {id}"), 2 * LOOK, |it| it.record_baseline(id))
+            .call(format!("the controller's look at broker {id}"), 2 * LOOK, |port| port.record_baseline(id))
             .await
     }
 
@@ -135,18 +141,16 @@ impl<'a> BrokerRoll<'a> {
         let mut config = self
             .rollout
             .brokers
-            .call(format!("the check of broker {id}"), WORK, |it| it.derive_kraft_config(id, &baseline))
+            .call(format!("the check of broker {id}"), WORK, |port| port.derive_kraft_config(id, &baseline))
             .await?;
         if let Some(reading) = config.clients.take() {
             self.rollout.save_baseline(id, reading, !report.list(RollPlace::is_migrated).is_empty())?;
         }
-        Ok((
-            config,
-            SwitchTarget::KraftMode {
-                with_agent: baseline.old_release.is_some(),
-                replicas_to_check: baseline.replicas_to_check,
-            },
-        ))
+        let target = SwitchTarget::KraftMode {
+            with_agent: baseline.old_release.is_some(),
+            replicas_to_check: baseline.replicas_to_check,
+        };
+        Ok((config, target))
     }
 
     /// A file that an interrupted turn has written is used as it is, because the operator may have repaired it since.
@@ -158,7 +162,7 @@ impl<'a> BrokerRoll<'a> {
                 let settings = self
                     .rollout
                     .brokers
-                    .call(format!("the check of broker {id}"), WORK, |it| it.derive_migration_settings(id))
+                    .call(format!("the check of broker {id}"), WORK, |port| port.derive_migration_settings(id))
                     .await?;
                 (
                     SwitchTarget::MigrationMode,
@@ -170,14 +174,11 @@ impl<'a> BrokerRoll<'a> {
             }
             (RollGoal::Kraft, ClusterView::Report(report)) => {
                 let (config, target) = self.derive_kraft_config(id, report).await?;
-                (
-                    target,
-                    if file.is_for_kraft_mode() {
-                        file.clone()
-                    } else {
-                        file.convert(&config.settings, &state.location)
-                    },
-                )
+                if file.is_for_kraft_mode() {
+                    (target, file.clone())
+                } else {
+                    (target, file.convert(&config.settings, &state.location))
+                }
             }
             (RollGoal::ZooKeeper, ClusterView::Report(_)) => {
                 self.record_baseline(id).await?;
@@ -202,29 +203,34 @@ impl<'a> BrokerRoll<'a> {
         watch: &mut RollWatch<'_>,
     ) -> Result<Option<PermittedTurn<'a>>, Failure> {
         let states =
-            try_join_all(ids.iter().map(async |id| self.rollout.read_broker(*id).await.map(|it| (*id, it)))).await?;
+            try_join_all(ids.iter().map(async |id| self.rollout.read_broker(*id).await.map(|state| (*id, state))))
+                .await?;
         for (id, state) in &states {
             let known = watch.machines.insert(*id, Ok(state.clone())).and_then(Result::ok);
-            if state.is_switching
-                || known.is_none_or(|it| {
-                    (&it.file, it.is_switched(), it.is_running) != (&state.file, state.is_switched(), state.is_running)
-                })
-            {
+            let is_unchanged = known.is_some_and(|known| {
+                known.file == state.file
+                    && known.is_switched() == state.is_switched()
+                    && known.is_running == state.is_running
+            });
+            if state.is_switching || !is_unchanged {
                 return Ok(None);
             }
         }
+
         let prepare = async |(id, state): &(NodeId, BrokerState)| {
-            let (id, order) = (*id, self.derive_order(*id, state, view).await?);
+            let id = *id;
+            let order = self.derive_order(id, state, view).await?;
             self.rollout
                 .brokers
-                .call(format!("the preparation of broker {id}"), WORK, |it| it.prepare_switch(id, order))
+                .call(format!("the preparation of broker {id}"), WORK, |port| port.prepare_switch(id, order))
                 .await
-                .map(|it| (id, it))
+                .map(|switch| (id, switch))
         };
         let switches = try_join_all(states.iter().map(prepare)).await?.into_iter().collect();
         if self.rollout.is_interrupted() {
             return Ok(None);
         }
+
         match self.request_permit(ids).await {
             Ok(asked) => Ok(Some(PermittedTurn { switches, stop_by: asked + STOP_WITHIN })),
             Err(failure) => {
@@ -247,24 +253,22 @@ impl<'a> BrokerRoll<'a> {
             let question = RollQuestion { among: ids.clone(), ..self.question.clone() };
             let validity =
                 if self.rollout.route.has_restarts_by_operator { OPERATORS_PERMIT_VALIDITY } else { PERMIT_VALIDITY };
-            return leader
-                .call(what, STOP_WITHIN, |it| it.allow_restart(&question, &self.holder, validity))
-                .await
-                .map(|()| asked);
+            leader.call(what, STOP_WITHIN, |port| port.allow_restart(&question, &self.holder, validity)).await?;
+            return Ok(asked);
         }
         // Once the controller role is back with the brokers, there are no permits. A leader may belong to a new
         // attempt.
         if self.goal.is_backwards() {
             let controllers = self.rollout.survey_controllers().await;
-            return controllers
-                .leader()
-                .map_or(Ok(()), |of_next_attempt| of_next_attempt.direction.require(self.question.direction))
-                .map(|()| Instant::now());
+            if let Some(of_next_attempt) = controllers.leader() {
+                of_next_attempt.direction.require(self.question.direction)?;
+            }
+            return Ok(Instant::now());
         }
         if let Some(id) = ids.first() {
             self.return_permits().await;
             self.has_permit.set(true);
-            leader.call(what, STOP_WITHIN, |it| it.reserve_restart(*id, &self.holder, PERMIT_VALIDITY)).await?;
+            leader.call(what, STOP_WITHIN, |port| port.reserve_restart(*id, &self.holder, PERMIT_VALIDITY)).await?;
         }
         Ok(asked)
     }
@@ -287,22 +291,28 @@ impl<'a> BrokerRoll<'a> {
                 rollout.console.announce(&MessageCode::RestartBegun.about(id));
             }
         }
+
         watch.note_stop(&ids);
         let run = async |id: NodeId, switch: &dyn PreparedSwitch| {
             let switch = TimedPort::new(switch, rollout.console);
-            (id, switch.call(format!("the restart of broker {id}"), rollout.options.within, |it| it.run(stop_by)).await)
+            (
+                id,
+                switch
+                    .call(format!("the restart of broker {id}"), rollout.options.within, |switch| switch.run(stop_by))
+                    .await,
+            )
         };
         let mut failures = Vec::new();
         let mut is_left_to_operator = false;
+
         for (id, outcome) in join_all(switches.iter().map(|(id, switch)| run(*id, switch.as_ref()))).await {
             match outcome {
                 Ok(SwitchOutcome::Launched) => rollout.note_restart(id),
                 Ok(SwitchOutcome::LeftToOperator) => is_left_to_operator = true,
                 Ok(SwitchOutcome::Failed(failure))
-                    if rollout
-                        .read_broker(id)
-                        .await
-                        .is_ok_and(|it| it.is_running && !it.is_switching && watch.has_same_file(id, &it)) =>
+                    if rollout.read_broker(id).await.is_ok_and(|state| {
+                        state.is_running && !state.is_switching && watch.has_same_file(id, &state)
+                    }) =>
                 {
                     watch.note_untouched(id);
                     failures.push(failure.why(format!("broker {id} runs as before")));
@@ -314,6 +324,7 @@ impl<'a> BrokerRoll<'a> {
                 Ok(SwitchOutcome::Failed(failure)) | Err(failure) => failures.push(failure),
             }
         }
+
         refuse_all(Failure::failed(format!("the restart of {} has not succeeded", name_brokers(&ids))), &failures)?;
         if is_left_to_operator {
             return Err(describe_operators_turn());
@@ -330,7 +341,7 @@ impl<'a> BrokerRoll<'a> {
                 _ = self
                     .rollout
                     .leader
-                    .call("the renewal of the permit", PERMIT_RENEWAL_INTERVAL, |it| it.renew_permits(&self.holder))
+                    .call("the renewal of the permit", PERMIT_RENEWAL_INTERVAL, |port| port.renew_permits(&self.holder))
                     .await;
             }
         }
@@ -342,7 +353,7 @@ impl<'a> BrokerRoll<'a> {
             _ = self
                 .rollout
                 .leader
-                .call("the return of the permit", PERMIT_VALIDITY, |it| it.return_permits(&self.holder))
+                .call("the return of the permit", PERMIT_VALIDITY, |port| port.return_permits(&self.holder))
                 .await;
         }
     }

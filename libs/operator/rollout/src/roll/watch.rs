@@ -145,7 +145,7 @@ impl<'a> RollWatch<'a> {
     /// The machines are read after the cluster, so that a switch whose permit has expired is seen there.
     async fn look_at_machines(&mut self, view: &ClusterView) {
         let BrokerRoll { rollout, holder, .. } = self.roll;
-        let mut brokers = BTreeSet::from_iter(rollout.brokers.call_locally(|it| it.list_brokers()));
+        let mut brokers = BTreeSet::from_iter(rollout.brokers.call_locally(|port| port.list_brokers()));
         let mut permits_of_others = BTreeMap::new();
         if let ClusterView::Report(report) = view {
             brokers.extend(report.list(RollPlace::is_known));
@@ -174,7 +174,7 @@ impl<'a> RollWatch<'a> {
 
         self.busy.clear();
         for (id, state) in &self.machines {
-            if state.as_ref().is_ok_and(|it| it.is_switching) {
+            if state.as_ref().is_ok_and(|state| state.is_switching) {
                 self.busy.insert(*id, WaitReason::Switching(*id));
             }
         }
@@ -234,32 +234,27 @@ impl<'a> RollWatch<'a> {
             self.waiting_codes = report.list_obstacle_codes();
             self.warn_of_new_certificates(report);
         }
+
         self.look_at_machines(view).await;
         if !self.awaited.is_empty() && self.are_back(view)? {
             self.announce_return(view);
             self.roll.return_permits().await;
         }
         self.check_starts()?;
+
         let is_interrupted = rollout.is_interrupted();
         if !self.busy.is_empty() {
-            return Ok(if is_interrupted {
-                RollStep::Stop
-            } else {
-                RollStep::Wait(self.busy.values().cloned().collect())
-            });
+            if is_interrupted {
+                return Ok(RollStep::Stop);
+            }
+            return Ok(RollStep::Wait(self.busy.values().cloned().collect()));
         }
-        if let (RollGoal::Kraft, ClusterView::Report(report)) = (goal, view) {
-            self.refuse_zookeeper_mode(report)?;
-            let mut meant = question.clone();
-            meant.among.extend(self.awaited.union(&self.returned).filter(|_| self.roll.stops_after_first_broker));
-            let step = forward::decide_next_step(report, &meant, &self.awaited, is_interrupted)?;
-            let ready = report.list_ready();
-            let step = self.keep_order(step, |id| ready.contains(&id)).await?;
-            let step = self.inspect_migrated(step, report).await?;
-            let starting: Vec<_> =
-                report.list(RollPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
-            return Ok(self.starting.spare(starting, step, Instant::now()));
+        if *goal == RollGoal::Kraft
+            && let ClusterView::Report(report) = view
+        {
+            return self.decide_towards_kraft(report, is_interrupted).await;
         }
+
         let needs = match list_needs(*goal, &self.machines, &self.members, |id| rollout.may_leave_behind(id)) {
             Ok(needs) => needs,
             Err(_) if is_interrupted => return Ok(RollStep::Stop),
@@ -268,26 +263,43 @@ impl<'a> RollWatch<'a> {
         let step = on_zookeeper::decide_next_step(*goal, &needs, &self.members, &self.awaited, is_interrupted);
         let is_calm = self.members.obstacles.is_empty() && self.awaited.is_empty();
         let step = self.keep_order(step, |id| is_calm || !self.members.is_serving(id)).await?;
+
         // A loss keeps no broker down, and does not matter to a rollback that restarts none.
         let matters = match &step {
             RollStep::Restart(ids) => ids.iter().any(|id| self.members.is_serving(*id)),
             RollStep::Done => !self.returned.is_empty(),
             _ => true,
         };
-        if let (true, ClusterView::Report(report)) = (matters, view) {
+        if matters && let ClusterView::Report(report) = view {
             report.check_nothing_lost()?;
         }
         Ok(step)
     }
 
+    async fn decide_towards_kraft(&mut self, report: &RollReport, is_interrupted: bool) -> Result<RollStep, Failure> {
+        self.refuse_zookeeper_mode(report)?;
+
+        let mut meant = self.roll.question.clone();
+        if self.roll.stops_after_first_broker {
+            meant.among.extend(self.awaited.union(&self.returned));
+        }
+        let step = forward::decide_next_step(report, &meant, &self.awaited, is_interrupted)?;
+        let ready = report.list_ready();
+        let step = self.keep_order(step, |id| ready.contains(&id)).await?;
+        let step = self.inspect_migrated(step, report).await?;
+
+        let starting: Vec<_> =
+            report.list(RollPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
+        Ok(self.starting.spare(starting, step, Instant::now()))
+    }
+
     /// Takes the broker that is next in line in place of the chosen ones, if the servers have an order, and it `may_stop`.
     async fn keep_order(&self, step: RollStep, may_stop: impl Fn(NodeId) -> bool) -> Result<RollStep, Failure> {
-        let (RollStep::Restart(ids), BrokerRoll { rollout, question, goal, .. }) = (&step, self.roll) else {
-            return Ok(step);
-        };
+        let RollStep::Restart(ids) = &step else { return Ok(step) };
+        let BrokerRoll { rollout, question, goal, .. } = self.roll;
         let next = match rollout
             .brokers
-            .call("the look at the order of the brokers", LOOK, |it| it.find_next_in_line(question.direction))
+            .call("the look at the order of the brokers", LOOK, |port| port.find_next_in_line(question.direction))
             .await
         {
             Ok(Some(next)) => next,
@@ -312,22 +324,25 @@ impl<'a> RollWatch<'a> {
     /// Lets no further broker be stopped, and the roll not succeed, unless those in KRaft mode run and serve as they did. An
     /// earlier look may have seen one while it was starting, so only a new one counts.
     async fn inspect_migrated(&mut self, step: RollStep, report: &RollReport) -> Result<RollStep, Failure> {
-        if step != RollStep::Done
-            && !matches!(&step, RollStep::Restart(ids) if ids.iter().any(|id| self.members.is_serving(*id)))
-        {
+        let stops_a_broker =
+            matches!(&step, RollStep::Restart(ids) if ids.iter().any(|id| self.members.is_serving(*id)));
+        if step != RollStep::Done && !stops_a_broker {
             return Ok(step);
         }
+
         let is_cleared = |id: &NodeId| {
             !self.uncompared.contains(id)
-                && matches!(self.machines.get(id), Some(Ok(it)) if find_objection(*id, it).is_none())
+                && matches!(self.machines.get(id), Some(Ok(state)) if find_objection(*id, state).is_none())
         };
         let due: Vec<_> = self.members.list(MemberMode::InKraftMode).into_iter().filter(|id| !is_cleared(id)).collect();
         let states = self.roll.rollout.read_brokers(due).await;
-        let objections: Vec<_> = states.iter().filter_map(|(id, it)| find_objection(*id, it.as_ref().ok()?)).collect();
+        let objections: Vec<_> =
+            states.iter().filter_map(|(id, state)| find_objection(*id, state.as_ref().ok()?)).collect();
         let unseen: Vec<_> =
-            states.values().filter_map(|it| Some(WaitReason::Unseen(it.as_ref().err()?.clone()))).collect();
+            states.values().filter_map(|state| Some(WaitReason::Unseen(state.as_ref().err()?.clone()))).collect();
         self.uncompared.clear();
         self.machines.extend(states);
+
         refuse_all(
             Failure::blocked("the restarts have stopped, because a broker in KRaft mode needs your attention"),
             &objections,
@@ -339,38 +354,39 @@ impl<'a> RollWatch<'a> {
     }
 
     fn runs_with_kraft_file(&self, id: NodeId) -> bool {
-        matches!(self.machines.get(&id), Some(Ok(it)) if it.is_running && !it.has_failed && it.file.is_for_kraft_mode())
+        matches!(self.machines.get(&id), Some(Ok(state)) if state.is_running && !state.has_failed && state.file.is_for_kraft_mode())
     }
 
     fn are_back(&self, view: &ClusterView) -> Result<bool, Failure> {
-        Ok(match (self.roll.goal, view) {
-            (RollGoal::Kraft, ClusterView::Report(report)) => {
-                let unmet: Result<Vec<_>, _> =
-                    self.awaited.iter().map(|id| list_unmet_conditions(report, *id)).collect();
-                unmet?.iter().all(Vec::is_empty)
+        if self.roll.goal == RollGoal::Kraft
+            && let ClusterView::Report(report) = view
+        {
+            let mut unmet = Vec::new();
+            for id in &self.awaited {
+                unmet.extend(list_unmet_conditions(report, *id)?);
             }
-            _ => self.members.obstacles.is_empty() && self.awaited.iter().all(|id| self.members.has_arrived(*id)),
-        })
+            return Ok(unmet.is_empty());
+        }
+        Ok(self.members.obstacles.is_empty() && self.awaited.iter().all(|id| self.members.has_arrived(*id)))
     }
 
     fn announce_return(&mut self, view: &ClusterView) {
         let BrokerRoll { rollout, goal, .. } = self.roll;
         let ids = std::mem::take(&mut self.awaited);
-        self.pace.add(ids.len(), self.last_return.replace(Instant::now()).unwrap_or(self.stopped).elapsed());
+        let turn_began = self.last_return.replace(Instant::now()).unwrap_or(self.stopped);
+        self.pace.add(ids.len(), turn_began.elapsed());
+
         let (left, is_compared) = match (goal, view) {
             (RollGoal::Kraft, ClusterView::Report(report)) => {
-                let as_before = report.select(|it| it.listeners.is_some() && !it.has_worse_listener());
+                let as_before = report.select(|broker| broker.listeners.is_some() && !broker.has_worse_listener());
                 (report.list(RollPlace::is_remaining).len(), ids.is_subset(&as_before))
             }
-            _ => (
-                list_needs(*goal, &self.machines, &self.members, |_| true)
-                    .iter()
-                    .flatten()
-                    .filter(|(_, it)| it.takes_a_switch())
-                    .count(),
-                true,
-            ),
+            _ => {
+                let needs = list_needs(*goal, &self.machines, &self.members, |_| true).unwrap_or_default();
+                (needs.iter().filter(|(_, need)| need.takes_a_switch()).count(), true)
+            }
         };
+
         let rest = self
             .pace
             .estimate_time_left(left)
@@ -389,6 +405,7 @@ impl<'a> RollWatch<'a> {
                 "their listeners were not compared, because the active controller has not seen them before",
             );
         }
+
         self.uncompared.extend(&ids);
         self.returned.extend(ids);
     }
@@ -396,12 +413,13 @@ impl<'a> RollWatch<'a> {
     /// Fails if a restarted broker has ended. A machine that can't be seen is not a failure, because the broker may
     /// run.
     fn check_starts(&mut self) -> Result<(), Failure> {
-        let is_overdue = self.launched.is_some_and(|it| it.elapsed() > LAUNCH_TIMEOUT);
+        let is_overdue = self.launched.is_some_and(|launched| launched.elapsed() > LAUNCH_TIMEOUT);
         for id in &self.awaited.clone() {
             let Some(Ok(BrokerState { has_failed, is_running, journal, location, .. })) = self.machines.get(id) else {
                 continue;
             };
-            if *has_failed || is_overdue && !is_running && !self.members.is_serving(*id) {
+            let has_not_come_up = is_overdue && !is_running && !self.members.is_serving(*id);
+            if *has_failed || has_not_come_up {
                 let failure = Failure::failed(format!("broker {id} has ended after its restart"))
                     .why(journal.as_deref().unwrap_or("it has no process; its own log has the reason"))
                     .next(format!("fix that, in {location} if it is about a setting, then run the same command again"))
@@ -437,7 +455,7 @@ impl<'a> RollWatch<'a> {
 
     /// Refuses to wait for a broker that has come back as it was, because it would stay so.
     fn refuse_zookeeper_mode(&self, report: &RollReport) -> Result<(), Failure> {
-        let is_overdue = self.launched.is_some_and(|it| it.elapsed() > SESSION_ENDS_WITHIN);
+        let is_overdue = self.launched.is_some_and(|launched| launched.elapsed() > SESSION_ENDS_WITHIN);
         let is_on_zookeeper = |id| matches!(report.place_of(id), RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper);
         match self.awaited.iter().find(|id| is_overdue && is_on_zookeeper(**id)) {
             None => Ok(()),
@@ -458,37 +476,37 @@ impl<'a> RollWatch<'a> {
             // This puts the sentences about one broker side by side.
             sentences.sort();
         }
-        let replaced = self
-            .machines
-            .values()
-            .flatten()
-            .filter(|_| !self.roll.goal.is_backwards())
-            .filter_map(advise_on_replaced_file);
-        let advice = replaced.chain(self.list_absent().into_iter().map(advise_on_absent_broker));
-        let failure = advice
-            .fold(Failure::blocked(sentences.join("; ")), Failure::next)
-            .with_codes(&self.waiting_codes)
-            .next("run the same command again to go on");
-        if !self.roll.goal.is_backwards() {
-            return self.changed_listeners.iter().fold(failure, |failure, id| {
-                failure.next(format!(
-                    "if its listeners are meant to be like that, go on with {}",
-                    format_accept_flag(Code::ListenerChanged, [id])
-                ))
-            });
+
+        let is_backwards = self.roll.goal.is_backwards();
+        let mut failure = Failure::blocked(sentences.join("; "));
+        if !is_backwards {
+            for advice in self.machines.values().flatten().filter_map(advise_on_replaced_file) {
+                failure = failure.next(advice);
+            }
         }
+        for id in self.list_absent() {
+            failure = failure.next(advise_on_absent_broker(id));
+        }
+        failure = failure.with_codes(&self.waiting_codes).next("run the same command again to go on");
+
+        if !is_backwards {
+            for id in &self.changed_listeners {
+                let flag = format_accept_flag(Code::ListenerChanged, [id]);
+                failure = failure.next(format!("if its listeners are meant to be like that, go on with {flag}"));
+            }
+            return failure;
+        }
+
         let flag = match self.members.list_out_of_sync() {
             ids if ids.is_empty() => format_accept_flag(Code::ReplicaOutOfSync, ['*']),
             ids => format_accept_flag(Code::ReplicaOutOfSync, ids),
         };
-        let failure = failure.next(format!("or go on without all replicas in sync, with {flag}"));
-        let absent = self.list_absent().into_iter().map(|id| {
-            format!(
-                "if broker {id} can't be returned, leave it behind, with {}",
-                format_accept_flag(Code::BrokerLeftBehind, [id])
-            )
-        });
-        absent.fold(failure, Failure::next)
+        failure = failure.next(format!("or go on without all replicas in sync, with {flag}"));
+        for id in self.list_absent() {
+            let flag = format_accept_flag(Code::BrokerLeftBehind, [id]);
+            failure = failure.next(format!("if broker {id} can't be returned, leave it behind, with {flag}"));
+        }
+        failure
     }
 
     pub(super) fn describe_interruption(&self) -> Failure {

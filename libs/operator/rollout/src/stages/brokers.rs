@@ -32,11 +32,9 @@ impl MigrationStage for BrokersStage {
 
     /// The last broker may be back, and not in sync yet.
     fn is_done(&self, survey: &ClusterSurvey) -> bool {
-        let is_settled = survey.roll().is_some_and(|it| {
-            it.list_obstacles().is_empty()
-                && it.brokers.values().all(is_broker_settled)
-                && it.clients.awaited.is_empty()
-                && it.clients.faults.is_empty()
+        let is_settled = survey.roll().is_some_and(|roll| {
+            let are_clients_served = roll.clients.awaited.is_empty() && roll.clients.faults.is_empty();
+            roll.list_obstacles().is_empty() && roll.brokers.values().all(is_broker_settled) && are_clients_served
         });
         survey.controllers.is_finalized() || is_settled && survey.modes.iter().flatten().any(BrokerModes::are_all_back)
     }
@@ -47,7 +45,7 @@ impl MigrationStage for BrokersStage {
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         let mut blockers = survey.roll().map(RollReport::list_obstacles).unwrap_or_default();
-        blockers.retain(|it| matches!(it, RollObstacle::StartBlocked(_)));
+        blockers.retain(|obstacle| matches!(obstacle, RollObstacle::StartBlocked(_)));
         if !blockers.is_empty() {
             return Err(Failure::blocked("no broker can be restarted into KRaft mode yet")
                 .whys(blockers.iter().map(ToString::to_string))
@@ -58,7 +56,7 @@ impl MigrationStage for BrokersStage {
         let migrated = survey.seen_brokers().filter(|(id, _)| members.mode_of(*id) == MemberMode::InKraftMode);
         refuse_all(
             Failure::blocked("a broker in KRaft mode needs your attention"),
-            &Vec::from_iter(migrated.filter_map(|(id, it)| find_objection(id, it))),
+            &Vec::from_iter(migrated.filter_map(|(id, state)| find_objection(id, state))),
         )?;
         BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers).check_kraft_mode().await
     }
@@ -70,6 +68,7 @@ impl MigrationStage for BrokersStage {
         let mut roll = BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers);
         let is_limited = !rollout.options.restarts.among.is_empty();
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
+
         let preparing = async {
             match (modes.list(RegisteredMode::is_migrated).len(), modes.list(RegisteredMode::is_remaining).len()) {
                 _ if is_limited || rollout.options.is_confirmed => {}
@@ -89,6 +88,7 @@ impl MigrationStage for BrokersStage {
         };
         rollout.print_lines(&rollout.run_unless_interrupted(preparing).await?);
         roll.run().await?;
+
         let report = rollout.assess_roll(&RollQuestion::default()).await?;
         let has_migrated = !report.list(RollPlace::is_migrated).is_empty();
         let has_remaining = !report.list(RollPlace::is_remaining).is_empty();
@@ -96,11 +96,11 @@ impl MigrationStage for BrokersStage {
             rollout.console.print(ADMIN_CLIENTS);
             rollout.console.announce(MessageCode::AdminClientsMayFail.name());
         }
-        Ok(if is_limited || has_remaining && !rollout.options.is_confirmed {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        })
+        let awaits_confirmation = has_remaining && !rollout.options.is_confirmed;
+        if is_limited || awaits_confirmation {
+            return Ok(ControlFlow::Break(()));
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
     fn is_interruptible(&self) -> bool {
@@ -114,7 +114,8 @@ impl MigrationStage for BrokersStage {
         let members = list_members(survey);
         let mut due = list_needs(RollGoal::ZooKeeper, &survey.brokers, &members, |id| rollout.may_leave_behind(id))?;
         due.retain(|(_, need)| need.takes_a_switch());
-        let replaced = Vec::from_iter(due.iter().filter(|(_, it)| *it == BrokerNeed::Replacement).map(|(id, _)| *id));
+        let replaced =
+            Vec::from_iter(due.iter().filter(|(_, need)| *need == BrokerNeed::Replacement).map(|(id, _)| *id));
         if !replaced.iter().all(|id| rollout.may_leave_behind(*id))
             && !survey.has_migration()?
             && members.list(MemberMode::OnZooKeeper).is_empty()
@@ -128,15 +129,14 @@ impl MigrationStage for BrokersStage {
                 format_accept_flag(Code::BrokerLeftBehind, replaced)
             )));
         }
+
         let mut lines = Vec::new();
         let mut failures = Vec::new();
-        lines.extend((!due.is_empty()).then(|| {
-            format!(
-                "{} will be restarted in ZooKeeper mode, with the old release, one at a time.",
-                counted(due.len(), "broker")
-            )
-        }));
-        for (id, state) in survey.seen_brokers().filter(|(id, _)| due.iter().any(|(it, _)| it == id)) {
+        if !due.is_empty() {
+            let brokers = counted(due.len(), "broker");
+            lines.push(format!("{brokers} will be restarted in ZooKeeper mode, with the old release, one at a time."));
+        }
+        for (id, state) in survey.seen_brokers().filter(|(id, _)| due.iter().any(|(due_id, _)| due_id == id)) {
             match derive_returned_file(state) {
                 Ok(ReturnedFile { carried, .. }) if carried.is_empty() => {}
                 Ok(ReturnedFile { carried, .. }) => {
@@ -145,20 +145,22 @@ impl MigrationStage for BrokersStage {
                 Err(failure) => failures.push(failure),
             }
         }
-        refuse_all(Failure::blocked("no broker was restarted, because some files need your attention first"), &failures)
-            .map(|()| lines)
+        refuse_all(
+            Failure::blocked("no broker was restarted, because some files need your attention first"),
+            &failures,
+        )?;
+        Ok(lines)
     }
 
     fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
-        let is_served = survey.controllers.has_taken_over() && survey.controllers.leader().is_some_and(|it| !it.sealed);
+        let is_served =
+            survey.controllers.has_taken_over() && survey.controllers.leader().is_some_and(|status| !status.sealed);
         // With migration settings a broker can't start without controllers, so it is left to the stage that removes
         // those.
         let members = list_members(survey);
-        let is_unfinished = |(id, it): (NodeId, &BrokerState)| {
-            it.is_switched()
-                || it.zookeeper_file.is_some()
-                    && members.mode_of(id) != MemberMode::OnZooKeeper
-                    && !it.file.has_migration_block()
+        let is_unfinished = |(id, state): (NodeId, &BrokerState)| {
+            let has_not_returned = state.zookeeper_file.is_some() && members.mode_of(id) != MemberMode::OnZooKeeper;
+            state.is_switched() || has_not_returned && !state.file.has_migration_block()
         };
         is_served || survey.has_migration() == Ok(false) && survey.seen_brokers().any(is_unfinished)
     }
@@ -181,13 +183,14 @@ async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> 
     let own = rollout.name_permit_holder(RollDirection::Forward);
     let permitted = report.select(|broker| broker.permit_holder.as_ref() == Some(&own));
     let is_untouched = |id: &NodeId| {
-        let runs_as_before = matches!(survey.brokers.get(id), Some(Ok(it)) if it.is_running && !it.is_switched());
+        let runs_as_before =
+            matches!(survey.brokers.get(id), Some(Ok(state)) if state.is_running && !state.is_switched());
         runs_as_before && report.place_of(*id) == RollPlace::OnZooKeeper
     };
     if !permitted.iter().any(is_untouched) {
         return Ok(());
     }
-    rollout.leader.call("the return of the permit", LOOK, |it| it.return_permits(&own)).await
+    rollout.leader.call("the return of the permit", LOOK, |port| port.return_permits(&own)).await
 }
 
 /// Whether the stage has nothing to wait for at this broker, beyond the obstacles of the roll.
@@ -201,7 +204,9 @@ fn is_broker_settled(broker: &RollBroker) -> bool {
 fn list_members(survey: &ClusterSurvey) -> ClusterMembers {
     match (survey.roll(), survey.zookeeper()) {
         (Some(report), _) => ClusterMembers::of_report(report, &Default::default()),
-        (None, zookeeper) => ClusterMembers::of_registered(zookeeper.into_iter().flat_map(|it| it.registered.clone())),
+        (None, zookeeper) => {
+            ClusterMembers::of_registered(zookeeper.into_iter().flat_map(|zookeeper| zookeeper.registered.clone()))
+        }
     }
 }
 

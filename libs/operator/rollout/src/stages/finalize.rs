@@ -18,6 +18,8 @@ use crate::{ClusterSurvey, Rollout};
 
 const HAND_OVER_FOLLOWS: &str =
     "Without `--until finalize`, the hand-over follows and metadata.version is raised, with no further question.";
+const UNASKED_BROKER_NOT_COMPARED: &str =
+    "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
 
 pub(super) struct FinalizeStage;
 
@@ -44,14 +46,19 @@ impl MigrationStage for FinalizeStage {
         let accepted = &rollout.list_accepted_for_ending();
         let report = rollout
             .leader
-            .call("the comparison with ZooKeeper", BULK_WORK, |it| it.check_finalization(accepted))
+            .call("the comparison with ZooKeeper", BULK_WORK, |port| port.check_finalization(accepted))
             .await?;
         // It comes last, so that clients have had the most time to show themselves.
         rollout.show_last_roll_call().await?;
-        let unasked =
-            "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
-        let warning = accepted.mentions(diagnostics::Code::BrokerNotAsked).then(|| unasked.to_owned());
-        Ok(warning.into_iter().chain(report.checked.iter().flat_map(describe_finalization)).collect())
+
+        let mut lines = Vec::new();
+        if accepted.mentions(diagnostics::Code::BrokerNotAsked) {
+            lines.push(UNASKED_BROKER_NOT_COMPARED.to_owned());
+        }
+        if let Some(checked) = &report.checked {
+            lines.extend(describe_finalization(checked));
+        }
+        Ok(lines)
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
@@ -66,7 +73,7 @@ impl MigrationStage for FinalizeStage {
         // The question may have been on the screen for an hour. The controllers repeat their own checks.
         rollout.prepare_finalization().await?;
         let accepted = rollout.list_accepted_for_ending();
-        rollout.leader.call("the finalization", BULK_WORK, |it| it.finalize(&accepted)).await?;
+        rollout.leader.call("the finalization", BULK_WORK, |port| port.finalize(&accepted)).await?;
         rollout.console.print_event("finalized: ZooKeeper is no longer written to");
         Ok(ControlFlow::Continue(()))
     }
@@ -87,7 +94,7 @@ impl MigrationStage for FinalizeStage {
 
 impl Rollout<'_> {
     async fn check_source(&self) -> Result<(), Failure> {
-        self.brokers.call("the look at your manifests", WORK, |it| it.check_source()).await
+        self.brokers.call("the look at your manifests", WORK, |port| port.check_source()).await
     }
 
     /// What was accepted for a rollback must not let the migration end without a broker.
@@ -109,12 +116,15 @@ impl Rollout<'_> {
         self.keep_last_roll_call().await?;
         let lock_out = async |id| {
             self.brokers
-                .call(format!("the marking of the log directories of broker {id}"), WORK, |it| {
-                    it.lock_out_zookeeper_mode(id)
+                .call(format!("the marking of the log directories of broker {id}"), WORK, |port| {
+                    port.lock_out_zookeeper_mode(id)
                 })
                 .await
         };
-        for_each_broker(survey.brokers.keys().copied(), lock_out).await.into_iter().try_for_each(|(_, result)| result)
+        for (_, result) in for_each_broker(survey.brokers.keys().copied(), lock_out).await {
+            result?;
+        }
+        Ok(())
     }
 
     /// For the stages after this one, which have no roll that would wait for a broker.

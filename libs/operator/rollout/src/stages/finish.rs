@@ -28,7 +28,9 @@ impl MigrationStage for FinishStage {
 
     fn is_done(&self, ClusterSurvey { controllers, .. }: &ClusterSurvey) -> bool {
         controllers
-            .select(|it| it.data_dir == DataDirState::KafkaInCharge && !it.has_program && !it.has_files_set_aside)
+            .select(|state| {
+                state.data_dir == DataDirState::KafkaInCharge && !state.has_program && !state.has_files_set_aside
+            })
             .len()
             == controllers.machines.len()
     }
@@ -51,17 +53,19 @@ impl MigrationStage for FinishStage {
         rollout.wait_for_brokers(survey).await?;
         // An earlier run may have ended before that, and the machines don't show it.
         rollout.confirm_hand_over(controllers).await?;
+
         // It is asked on each machine, because nothing of ours is removed beside a controller that does not work.
         // The first one raises them, and the others only have to show that.
         let mut upgrades = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
             let what = format!("the upgrade of the features through {host}");
-            rollout.controllers.call(what, WORK, move |it| it.raise_features(*id, release))
+            rollout.controllers.call(what, WORK, move |port| port.raise_features(*id, release))
         });
         if let Some(first) = upgrades.next() {
             first.await?;
         }
         try_join_all(upgrades).await?;
         rollout.console.print_event(&format!("metadata.version and the other features are those of Kafka {release}"));
+
         // A broker may not have survived that, and Kafka's log can only be read while our program is there.
         rollout.wait_for_brokers(&rollout.survey().await).await?;
         // Raising the features changes what clients get.
@@ -72,19 +76,23 @@ impl MigrationStage for FinishStage {
                 .console
                 .print("  clients meet the new features when they reconnect, so ask `zk2kraft status` again tomorrow");
         }
+
         // Once the removal has begun, the page would lack something.
-        if controllers.select(|it| !it.has_program).is_empty()
-            && !controllers.select(|it| it.has_files_set_aside).is_empty()
+        if controllers.select(|state| !state.has_program).is_empty()
+            && !controllers.select(|state| state.has_files_set_aside).is_empty()
         {
             let name = rollout.console.save_report(&rollout.make_report(controllers, &rollout.route.cluster).await?)?;
             rollout.console.print_event(&format!("wrote {name}"));
             rollout.console.announce(MessageCode::ReportWritten.name());
         }
+
         rollout.tidy_up_brokers(survey).await?;
-        let page = rollout.cluster.call("the copying of the installation", WORK, |it| it.save_installation()).await?;
+        let page =
+            rollout.cluster.call("the copying of the installation", WORK, |port| port.save_installation()).await?;
         rollout.console.print_event(&format!("wrote {page}, the runbook: read it before you run your own tools again"));
+
         let removals = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
-            rollout.controllers.call(format!("the removal from {host}"), WORK, |it| it.remove_beside_kafka(*id))
+            rollout.controllers.call(format!("the removal from {host}"), WORK, |port| port.remove_beside_kafka(*id))
         });
         let removed = change_in_turn(removals).await;
         if removed.is_ok() {
@@ -96,7 +104,7 @@ impl MigrationStage for FinishStage {
                 Ok(()) => "the migration itself is complete",
                 Err(_) => "the migration is complete, except that zk2kraft is still on the controllers' machines",
             };
-            rollout.refuse_harm_after_finalization(roll_call).map_err(|it| it.why(rest))?;
+            rollout.refuse_harm_after_finalization(roll_call).map_err(|failure| failure.why(rest))?;
         }
         removed?;
         Ok(ControlFlow::Continue(()))
@@ -107,14 +115,20 @@ impl Rollout<'_> {
     async fn tidy_up_brokers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let tidy_up = async |id| {
             self.brokers
-                .call(format!("the removal of our files beside broker {id}"), WORK, |it| it.tidy_up_after_migration(id))
+                .call(format!("the removal of our files beside broker {id}"), WORK, |port| {
+                    port.tidy_up_after_migration(id)
+                })
                 .await
         };
         let mut remarks = BTreeMap::<_, Vec<_>>::new();
         for (id, result) in for_each_broker(survey.brokers.keys().copied(), tidy_up).await {
-            result?.into_iter().for_each(|remark| remarks.entry(remark).or_default().push(id));
+            for remark in result? {
+                remarks.entry(remark).or_default().push(id);
+            }
         }
-        remarks.iter().for_each(|(remark, ids)| self.console.print_event(&format!("{remark} ({})", name_brokers(ids))));
+        for (remark, ids) in &remarks {
+            self.console.print_event(&format!("{remark} ({})", name_brokers(ids)));
+        }
         Ok(())
     }
 
@@ -123,10 +137,9 @@ impl Rollout<'_> {
     /// # Errors
     /// No such machine can be reached, or none has the program any longer.
     async fn make_report(&self, survey: &ControllerSurvey, name: &str) -> Result<String, Failure> {
-        let best = survey
-            .select(|it| it.has_program)
-            .into_iter()
-            .max_by_key(|it| (it.leads(), it.state.as_ref().is_ok_and(|it| it.has_files_set_aside)));
+        let best = survey.select(|state| state.has_program).into_iter().max_by_key(|machine| {
+            (machine.leads(), machine.state.as_ref().is_ok_and(|state| state.has_files_set_aside))
+        });
         let SurveyedMachine { id, host, .. } = best.ok_or_else(|| {
             Failure::failed("no controller's machine has zk2kraft")
                 .next("`migrate` has written report.html into its folder before it removed it")
@@ -136,7 +149,7 @@ impl Rollout<'_> {
             audit_log.extend(self.read_roll_call_entries());
         }
         self.controllers
-            .call(format!("the report on {host}"), BULK_WORK, |it| it.make_report(*id, &audit_log, name))
+            .call(format!("the report on {host}"), BULK_WORK, |port| port.make_report(*id, &audit_log, name))
             .await
     }
 }

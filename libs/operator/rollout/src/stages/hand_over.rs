@@ -35,8 +35,8 @@ impl MigrationStage for HandOverStage {
     }
 
     fn is_done(&self, ClusterSurvey { controllers, .. }: &ClusterSurvey) -> bool {
-        controllers.count_data_dirs(|it| matches!(it, KafkaStarted | KafkaInCharge)) == controllers.machines.len()
-            && controllers.count_data_dirs(|it| it == KafkaInCharge) > 0
+        controllers.count_data_dirs(|dir| matches!(dir, KafkaStarted | KafkaInCharge)) == controllers.machines.len()
+            && controllers.count_data_dirs(|dir| dir == KafkaInCharge) > 0
     }
 
     fn describe(&self, ClusterSurvey { controllers, .. }: &ClusterSurvey, _: bool) -> String {
@@ -68,6 +68,7 @@ impl MigrationStage for HandOverStage {
             }
             rollout.console.print_event(&format!("{}, but the hand-over has begun, and is completed", failure.what()));
         }
+
         rollout.start_kafka_everywhere(&rollout.survey_controllers().await).await?;
         let controllers = rollout.survey_controllers().await;
         controllers.require_all_machines()?;
@@ -78,7 +79,8 @@ impl MigrationStage for HandOverStage {
                 .print_event(&format!("Kafka's controller {leader} leads, and {partitions_online} of {partitions} partitions have a leader, as before"));
             rollout.console.announce(MessageCode::HandedOver.name());
         }
-        rollout.replace_lost_logs(outcome.map_or(0, |it| it.partitions as u64)).await?;
+        let partitions = outcome.map_or(0, |outcome| outcome.partitions as u64);
+        rollout.replace_lost_logs(partitions).await?;
         Ok(ControlFlow::Continue(()))
     }
 
@@ -90,36 +92,41 @@ impl MigrationStage for HandOverStage {
 
 /// From then on nothing is waited for, because no broker can come back without a controller.
 fn is_begun(survey: &ControllerSurvey) -> bool {
-    survey.is_any_handed_over() || survey.newest_status().is_some_and(|it| it.sealed)
+    survey.is_any_handed_over() || survey.newest_status().is_some_and(|status| status.sealed)
 }
 
 impl Rollout<'_> {
     /// The release that all controllers' machines have.
     pub(super) async fn find_release(&self, survey: &ControllerSurvey) -> Result<KafkaRelease, Failure> {
         let read = survey.machines.iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the look at {host}"), LOOK, |it| it.read_release(*id))
+            self.controllers.call(format!("the look at {host}"), LOOK, |port| port.read_release(*id))
         });
         let mut releases = BTreeSet::from_iter(try_join_all(read).await?);
-        releases.pop_first().filter(|_| releases.is_empty()).ok_or_else(|| {
-            Failure::blocked("the controllers' machines have different releases of Kafka")
-                .next("unpack the same in brokers.release on each")
-        })
+        if releases.len() == 1
+            && let Some(release) = releases.pop_first()
+        {
+            return Ok(release);
+        }
+        Err(Failure::blocked("the controllers' machines have different releases of Kafka")
+            .next("unpack the same in brokers.release on each"))
     }
 
     /// Checks that Kafka's controllers would work, and returns their release.
     pub(super) async fn check_kafka(&self, survey: &ControllerSurvey) -> Result<KafkaRelease, Failure> {
         survey.require_all_machines()?;
         let release = self.find_release(survey).await?;
-        let checks = survey.select(|it| it.data_dir == Ours).into_iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the check of Kafka on {host}"), WORK, |it| it.check_kafka(*id))
-        });
+        let checks =
+            survey.select(|state| state.data_dir == Ours).into_iter().map(|SurveyedMachine { id, host, .. }| {
+                self.controllers.call(format!("the check of Kafka on {host}"), WORK, |port| port.check_kafka(*id))
+            });
         try_join_all(checks).await.map(|_| release)
     }
 
     async fn check_hand_over(&self, survey: &ControllerSurvey) -> Result<(KafkaRelease, Vec<String>), Failure> {
         let release = self.check_kafka(survey).await?;
         let options = HandOverOptions { dry_run: true, accepted: self.list_accepted_for_ending() };
-        let report = self.leader.call("the check of the hand-over", WORK, |it| it.hand_over(release, options)).await?;
+        let report =
+            self.leader.call("the check of the hand-over", WORK, |port| port.hand_over(release, options)).await?;
         Ok((release, report.notes.iter().map(|note| format!("note: {note}")).collect()))
     }
 
@@ -129,7 +136,7 @@ impl Rollout<'_> {
         partitions: u64,
     ) -> Result<(), Failure> {
         self.controllers
-            .call(format!("the preparation of Kafka on {host}"), 2 * LOOK, |it| it.prepare_kafka(*id, partitions))
+            .call(format!("the preparation of Kafka on {host}"), 2 * LOOK, |port| port.prepare_kafka(*id, partitions))
             .await
     }
 
@@ -139,7 +146,7 @@ impl Rollout<'_> {
         within: Duration,
     ) -> Result<bool, Failure> {
         self.controllers
-            .call(format!("the start of Kafka on {host}"), within + 2 * LOOK, |it| it.start_kafka(*id, within))
+            .call(format!("the start of Kafka on {host}"), within + 2 * LOOK, |port| port.start_kafka(*id, within))
             .await
     }
 
@@ -147,18 +154,19 @@ impl Rollout<'_> {
     /// killed.
     async fn hand_log_over(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
         let (release, notes) = self.run_unless_interrupted(self.check_hand_over(survey)).await?;
-        let machines = survey.select(|it| it.data_dir == Ours);
+        let machines = survey.select(|state| state.data_dir == Ours);
         self.print_lines(&notes);
-        let partitions = survey.newest_status().map_or(0, |it| it.partitions);
-        change_together(machines.iter().map(|it| self.prepare_kafka(it, partitions))).await?;
+        let partitions = survey.newest_status().map_or(0, |status| status.partitions);
+        change_together(machines.iter().map(|machine| self.prepare_kafka(machine, partitions))).await?;
+
         self.console.print_event(&format!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
         self.console.announce(MessageCode::HandingOver.name());
-        let mut starts = pin!(join_all(machines.iter().map(|it| self.start_kafka(it, HAND_OVER_TIMEOUT))));
+        let mut starts = pin!(join_all(machines.iter().map(|machine| self.start_kafka(machine, HAND_OVER_TIMEOUT))));
         let options = HandOverOptions { dry_run: false, accepted: self.list_accepted_for_ending() };
         let mut asking =
-            pin!(self.leader.call("the hand-over", HAND_OVER_TIMEOUT, |it| it.hand_over(release, options)));
+            pin!(self.leader.call("the hand-over", HAND_OVER_TIMEOUT, |port| port.hand_over(release, options)));
         tokio::select! {
             biased;
             _ = &mut starts => asking.await.map(drop),
@@ -176,10 +184,13 @@ impl Rollout<'_> {
     /// The directories that were handed over come first, because one that was left behind may lack the end of the log.
     async fn start_kafka_everywhere(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
         let started = join_all(
-            survey.select(|it| it.data_dir.is_handed_over()).into_iter().map(|it| self.start_kafka(it, Duration::ZERO)),
+            survey
+                .select(|state| state.data_dir.is_handed_over())
+                .into_iter()
+                .map(|machine| self.start_kafka(machine, Duration::ZERO)),
         )
         .await;
-        let is_majority = survey.has_majority(|it| it.is_handed_over());
+        let is_majority = survey.has_majority(|dir| dir.is_handed_over());
         let follow = async |machine: &SurveyedMachine| {
             if !is_majority {
                 // Together they finish the hand-over.
@@ -189,7 +200,7 @@ impl Rollout<'_> {
                 }
                 return Err(Failure::failed(format!("controller {} has not left its directory to Kafka", machine.id))
                     .why(self.read_journal(machine).await)
-                    .whys(survey.require_all_machines().err().map(|it| it.to_string()))
+                    .whys(survey.require_all_machines().err().map(|failure| failure.to_string()))
                     .next("fix that, then run the same command again"));
             }
             self.stop_controller(machine).await?;
@@ -197,7 +208,7 @@ impl Rollout<'_> {
             let what = format!("the hand-over on {}", machine.host);
             // It is refused until Kafka's controllers, which may just have been launched, have a leader.
             while let Err(failure) =
-                self.controllers.call(&what, 2 * LOOK, |it| it.hand_over_left_behind(machine.id)).await
+                self.controllers.call(&what, 2 * LOOK, |port| port.hand_over_left_behind(machine.id)).await
             {
                 if failure.exit() != ExitStatus::Blocked || Instant::now() > deadline {
                     return Err(failure);
@@ -206,8 +217,8 @@ impl Rollout<'_> {
             }
             self.start_kafka(machine, Duration::ZERO).await.map(drop)
         };
-        let followed = join_all(survey.select(|it| it.data_dir == Ours).into_iter().map(follow)).await;
-        combine_changes(started.into_iter().map(|it| it.map(drop)).chain(followed))
+        let followed = join_all(survey.select(|state| state.data_dir == Ours).into_iter().map(follow)).await;
+        combine_changes(started.into_iter().map(|result| result.map(drop)).chain(followed))
     }
 
     /// Waits until Kafka's controllers lead, and every partition has a leader that had one before. Returns `None` if no
@@ -216,10 +227,11 @@ impl Rollout<'_> {
         &self,
         survey: &ControllerSurvey,
     ) -> Result<Option<HandOverOutcome>, Failure> {
-        let checks = survey.select(|it| it.has_files_set_aside && it.has_program).into_iter().map(
+        let checks = survey.select(|state| state.has_files_set_aside && state.has_program).into_iter().map(
             |SurveyedMachine { id, host, .. }| {
-                self.controllers
-                    .call(format!("the check of Kafka's controller on {host}"), WORK, |it| it.confirm_hand_over(*id))
+                self.controllers.call(format!("the check of Kafka's controller on {host}"), WORK, |port| {
+                    port.confirm_hand_over(*id)
+                })
             },
         );
         Ok(try_join_all(checks).await?.pop())
@@ -230,11 +242,12 @@ impl Rollout<'_> {
     /// mounted looks the same.
     async fn replace_lost_logs(&self, partitions: u64) -> Result<(), Failure> {
         let survey = self.survey_controllers().await;
-        for machine @ SurveyedMachine { id, host, .. } in survey.select(|it| matches!(it.data_dir, Absent | RolledBack))
+        for machine @ SurveyedMachine { id, host, .. } in
+            survey.select(|state| matches!(state.data_dir, Absent | RolledBack))
         {
             let refusal = Failure::blocked(format!("controller {id} on {host} has no log"))
                 .next("if a disk is not mounted, mount it, then run the same command again");
-            if !survey.has_majority(|it| it == KafkaInCharge) {
+            if !survey.has_majority(|dir| dir == KafkaInCharge) {
                 return Err(refusal.why("no majority of Kafka's controllers has a leader from which it could get one"));
             }
             if !self.options.lost_logs.contains(id) {
@@ -245,7 +258,7 @@ impl Rollout<'_> {
             self.install_controller(machine, &self.find_outdated(machine).await?).await?;
             self.prepare_kafka(machine, partitions).await?;
             self.controllers
-                .call(format!("the start of Kafka on {host}"), WORK, |it| it.start_kafka_without_log(*id))
+                .call(format!("the start of Kafka on {host}"), WORK, |port| port.start_kafka_without_log(*id))
                 .await?;
             self.console.print_event(&format!("Kafka's controller {id} fetches the log from the others"));
         }

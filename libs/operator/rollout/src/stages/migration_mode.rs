@@ -44,7 +44,7 @@ impl MigrationStage for MigrationModeStage {
         let preparing = async {
             rollout.print_lines(&self.check(rollout, survey).await?);
             rollout.confirm("Type yes to begin:", "no broker was restarted").await?;
-            let is_begun = survey.seen_brokers().any(|(_, it)| it.has_original_file);
+            let is_begun = survey.seen_brokers().any(|(_, state)| state.has_original_file);
             if is_begun { Ok(()) } else { rollout.save_backup().await }
         };
         rollout.run_unless_interrupted(preparing).await?;
@@ -59,16 +59,20 @@ impl MigrationStage for MigrationModeStage {
     fn plan_undoing(&self, _: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         let mut count = 0_usize;
         for (_, state) in survey.seen_brokers() {
-            let file = derive_returned_file(state).map_or_else(|_| state.file.clone(), |it| it.file);
+            let file = match derive_returned_file(state) {
+                Ok(returned) => returned.file,
+                Err(_) => state.file.clone(),
+            };
             count += usize::from(file.without_migration_block(&state.location)? != file);
         }
-        Ok(Vec::from_iter((count > 0).then(|| {
-            format!("{} will be restarted without migration settings, one at a time.", counted(count, "broker"))
-        })))
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        Ok(vec![format!("{} will be restarted without migration settings, one at a time.", counted(count, "broker"))])
     }
 
     fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
-        survey.seen_brokers().any(|(_, it)| it.has_original_file || it.file.has_migration_block())
+        survey.seen_brokers().any(|(_, state)| state.has_original_file || state.file.has_migration_block())
     }
 
     async fn undo(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
@@ -97,11 +101,10 @@ async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usi
     let members = ClusterMembers::of_health(&health, &Default::default());
     let needs = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)?;
     // The rules would refuse a cluster whose last restart is not over, and only the roll can end that.
-    let is_begun = survey.seen_brokers().any(|(_, it)| it.is_switching || it.has_original_file);
-    if !is_begun
-        || members.obstacles.is_empty()
-            && !needs.iter().any(|(_, it)| matches!(it, BrokerNeed::Start | BrokerNeed::Time))
-    {
+    let is_begun = survey.seen_brokers().any(|(_, state)| state.is_switching || state.has_original_file);
+    let is_settled = members.obstacles.is_empty()
+        && !needs.iter().any(|(_, need)| matches!(need, BrokerNeed::Start | BrokerNeed::Time));
+    if !is_begun || is_settled {
         rollout.check_cluster().await?;
     }
     if !health.too_few_replicas.is_empty() {

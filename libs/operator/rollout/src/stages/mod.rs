@@ -31,7 +31,7 @@ const STAGES: [&dyn MigrationStage; 7] = [
 
 /// The stages of one cluster, in their order.
 pub(crate) fn list_stages(route: &MigrationRoute) -> impl DoubleEndedIterator<Item = &'static dyn MigrationStage> {
-    STAGES.into_iter().filter(|it| it.is_on(route))
+    STAGES.into_iter().filter(|stage| stage.is_on(route))
 }
 
 /// How the work of a stage has ended. `Break` ends the run with success although the stage is not done, as after a
@@ -138,7 +138,7 @@ impl fmt::Display for StageName {
 impl ClusterSurvey {
     /// The first stage that is not known to be done; `None` if all are.
     pub fn stage(&self) -> Option<StageName> {
-        list_stages(&self.route).find(|it| !it.is_done(self)).map(MigrationStage::name)
+        list_stages(&self.route).find(|stage| !stage.is_done(self)).map(MigrationStage::name)
     }
 }
 

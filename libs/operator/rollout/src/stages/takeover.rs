@@ -34,14 +34,14 @@ impl MigrationStage for TakeoverStage {
     }
 
     fn describe(&self, survey: &ClusterSurvey, is_done: bool) -> String {
-        describe_unless_done(
-            is_done,
-            match survey.route.uses_migration_mode {
-                _ if is_under_way(&survey.controllers) => "under way",
-                true => "follows by itself",
-                false => "asks first",
-            },
-        )
+        let text = if is_under_way(&survey.controllers) {
+            "under way"
+        } else if survey.route.uses_migration_mode {
+            "follows by itself"
+        } else {
+            "asks first"
+        };
+        describe_unless_done(is_done, text)
     }
 
     async fn check(&self, rollout: &Rollout<'_>, _: &ClusterSurvey) -> Result<Vec<String>, Failure> {
@@ -49,37 +49,40 @@ impl MigrationStage for TakeoverStage {
             return Ok(vec!["the controllers take over by themselves".to_owned()]);
         }
         let is_large = rollout.check_cluster().await?.is_large;
-        let report = rollout.leader.call("the check of the takeover", BULK_WORK, |it| it.check_takeover()).await?;
+        let report = rollout.leader.call("the check of the takeover", BULK_WORK, |port| port.check_takeover()).await?;
         let ready = format!(
             "{} can be taken over. That restarts no broker, and messages keep flowing; new topics and elections wait while the metadata is copied.",
             counted(report.brokers.len(), "broker")
         );
-        Ok([ready]
-            .into_iter()
-            .chain(describe_warnings(&report))
-            .chain(is_large.then(|| NO_BACKUP.to_owned()))
-            .collect())
+        let mut lines = vec![ready];
+        lines.extend(describe_warnings(&report));
+        if is_large {
+            lines.push(NO_BACKUP.to_owned());
+        }
+        Ok(lines)
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
         if rollout.route.uses_migration_mode || is_under_way(&survey.controllers) {
             return rollout.wait_for_takeover().await.map(ControlFlow::Continue);
         }
+
         rollout.print_lines(&self.check(rollout, survey).await?);
         let trial_seconds = rollout.options.trial_seconds;
         if trial_seconds.is_none() && !rollout.options.is_confirmed {
             rollout.console.print(RESTARTS_FOLLOW);
         }
-        let duration = trial_seconds.map(|it| format!(" for {it} s")).unwrap_or_default();
+        let duration = trial_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
         rollout.confirm(&format!("Type yes to take over{duration}:"), "the brokers were not taken over").await?;
         rollout.save_backup().await?;
+
         rollout.console.print_event("taking over");
         rollout.console.announce(MessageCode::TakingOver.name());
         let limit = BULK_WORK + Duration::from_secs(trial_seconds.unwrap_or_default());
         let taken = rollout
             .leader
-            .call("the takeover", limit, |it| {
-                it.take_over(TakeoverRequest { trial_seconds, ..TakeoverRequest::default() })
+            .call("the takeover", limit, |port| {
+                port.take_over(TakeoverRequest { trial_seconds, ..TakeoverRequest::default() })
             })
             .await;
         match &taken {
@@ -92,11 +95,13 @@ impl MigrationStage for TakeoverStage {
                     "{} worked with the new controllers, and have their own one again",
                     counted(report.brokers.len(), "broker")
                 ));
-                describe_kept_topics(report.marked_for_deletion.iter())
-                    .inspect(|it| rollout.console.print(&format!("WARNING: {it}")));
+                if let Some(warning) = describe_kept_topics(report.marked_for_deletion.iter()) {
+                    rollout.console.print(&format!("WARNING: {warning}"));
+                }
             }
             Err(_) => {}
         }
+
         // After a trial they begin with new logs, and after a takeover that has failed they stop.
         let started = rollout.start_controllers().await;
         taken.and(started).map(ControlFlow::Break)
@@ -107,10 +112,10 @@ impl MigrationStage for TakeoverStage {
             return Ok(Vec::new());
         }
         if survey.controllers.leader().is_none()
-            && survey.controllers.count_data_dirs(|it| it == DataDirState::RolledBack) == 0
+            && survey.controllers.count_data_dirs(|dir| dir == DataDirState::RolledBack) == 0
         {
             return Err(Failure::blocked("the migration has begun, and no controller leads")
-                .whys(survey.controllers.require_all_machines().err().map(|it| it.to_string()))
+                .whys(survey.controllers.require_all_machines().err().map(|failure| failure.to_string()))
                 .next("start the machines that are down, and mount their disks; then run the same command again")
                 .next(format!("if most logs are lost, {GO_BACK_BY_HAND}")));
         }
@@ -125,19 +130,21 @@ impl MigrationStage for TakeoverStage {
         let may_take_over = must_end && survey.controllers.leader().is_some();
         survey.has_migration() != Ok(false)
             || may_take_over
-            || survey.controllers.count_data_dirs(|it| it == DataDirState::RolledBack) > 0
+            || survey.controllers.count_data_dirs(|dir| dir == DataDirState::RolledBack) > 0
     }
 
     async fn undo(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
-        let rolled_back = survey.controllers.select(|it| it.data_dir == DataDirState::RolledBack);
-        if let Some(machine) = rolled_back.first().filter(|_| survey.controllers.leader().is_none()) {
+        let rolled_back = survey.controllers.select(|state| state.data_dir == DataDirState::RolledBack);
+        if survey.controllers.leader().is_none()
+            && let Some(machine) = rolled_back.first()
+        {
             // The last steps need no controller. An interrupted run may have left them out, and the logs are about to
             // be removed.
             rollout.stop_controller(machine).await?;
             let remarks = rollout
                 .controllers
-                .call(format!("the check of the rollback on {}", machine.host), BULK_WORK, |it| {
-                    it.complete_rollback(machine.id)
+                .call(format!("the check of the rollback on {}", machine.host), BULK_WORK, |port| {
+                    port.complete_rollback(machine.id)
                 })
                 .await?;
             rollout.print_lines(&remarks);
@@ -146,7 +153,7 @@ impl MigrationStage for TakeoverStage {
         let give_back = async |despite_brokers| {
             let order =
                 RollbackOrder { dry_run: false, election_max: rollout.options.election_timeout, despite_brokers };
-            rollout.leader.call("the return of the controller role", BULK_WORK, |it| it.give_role_back(order)).await
+            rollout.leader.call("the return of the controller role", BULK_WORK, |port| port.give_role_back(order)).await
         };
         let returned = give_role_back_as_accepted(rollout.accepted(), give_back).await?;
         rollout.print_lines(&returned.remarks);
@@ -169,7 +176,10 @@ pub async fn give_role_back_as_accepted<T>(
     accepted: &AcceptedFindings,
     give_back: impl AsyncFn(bool) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let is_accepted = |step: &NextStep| matches!(&step.action, Some(OperatorAction::Accept(all)) if all.iter().all(|it| accepted.includes(it)));
+    let is_accepted = |step: &NextStep| match &step.action {
+        Some(OperatorAction::Accept(needed)) => needed.iter().all(|acceptance| accepted.includes(acceptance)),
+        _ => false,
+    };
     match give_back(accepted.covers_all(Code::BrokerLeftBehind)).await {
         Err(refusal) if refusal.remedies().iter().any(is_accepted) => give_back(true).await,
         outcome => outcome,
@@ -177,18 +187,17 @@ pub async fn give_role_back_as_accepted<T>(
 }
 
 fn is_under_way(survey: &ControllerSurvey) -> bool {
-    survey.newest_status().is_some_and(|it| it.taking_over)
+    survey.newest_status().is_some_and(|status| status.taking_over)
 }
 
 impl Rollout<'_> {
     pub(super) async fn save_backup(&self) -> Result<(), Failure> {
-        self.console.print_event(&match self.check_cluster().await?.is_large {
-            true => NO_BACKUP.to_owned(),
-            false => format!(
-                "saved ZooKeeper's metadata in {}",
-                self.cluster.call("the backup", BULK_WORK, |it| it.save_backup()).await?
-            ),
-        });
+        if self.check_cluster().await?.is_large {
+            self.console.print_event(NO_BACKUP);
+            return Ok(());
+        }
+        let path = self.cluster.call("the backup", BULK_WORK, |port| port.save_backup()).await?;
+        self.console.print_event(&format!("saved ZooKeeper's metadata in {path}"));
         Ok(())
     }
 
@@ -205,7 +214,7 @@ impl Rollout<'_> {
             if !self.route.uses_migration_mode && !is_under_way(&survey) {
                 return self.start_controllers().await;
             }
-            let reason = survey.newest_status().and_then(|it| it.reason.clone());
+            let reason = survey.newest_status().and_then(|status| status.reason.clone());
             self.keep_waiting(
                 &mut waits,
                 Failure::blocked("the takeover has not ended")

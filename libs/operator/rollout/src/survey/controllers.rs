@@ -26,7 +26,7 @@ impl SurveyedMachine {
 
     /// Whether its controller believes that it is the leader.
     pub(crate) fn leads(&self) -> bool {
-        self.status().and_then(|it| it.quorum.as_ref()).is_some_and(|quorum| quorum.leader == Some(self.id.0))
+        self.status().and_then(|status| status.quorum.as_ref()).is_some_and(|quorum| quorum.leader == Some(self.id.0))
     }
 }
 
@@ -42,7 +42,7 @@ fn is_copied(status: &StatusReport) -> bool {
 impl ControllerSurvey {
     /// The machines that answer, and show such a state.
     pub(crate) fn select(&self, is_meant: impl Fn(&ControllerState) -> bool) -> Vec<&SurveyedMachine> {
-        self.machines.iter().filter(|it| it.state.as_ref().is_ok_and(&is_meant)).collect()
+        self.machines.iter().filter(|machine| machine.state.as_ref().is_ok_and(&is_meant)).collect()
     }
 
     pub(crate) fn has_majority(&self, is_meant: impl Fn(DataDirState) -> bool) -> bool {
@@ -53,12 +53,12 @@ impl ControllerSurvey {
     /// otherwise has missed a rollback.
     pub(super) fn mark_outdated_logs(&mut self) {
         if self.can_be_undone() == Some(false)
-            || !self.has_majority(|it| matches!(it, DataDirState::Absent | DataDirState::RolledBack))
+            || !self.has_majority(|dir| matches!(dir, DataDirState::Absent | DataDirState::RolledBack))
         {
             return;
         }
-        for state in self.machines.iter_mut().filter_map(|it| it.state.as_mut().ok()) {
-            if state.status.take_if(|it| is_copied(it) || it.taking_over).is_some() {
+        for state in self.machines.iter_mut().filter_map(|machine| machine.state.as_mut().ok()) {
+            if state.status.take_if(|status| is_copied(status) || status.taking_over).is_some() {
                 state.data_dir = DataDirState::Outdated;
             }
         }
@@ -70,7 +70,7 @@ impl ControllerSurvey {
 
     /// Whether the takeover is over, and has succeeded.
     pub(crate) fn has_taken_over(&self) -> bool {
-        self.is_finalized() || self.newest_status().is_some_and(|it| is_copied(it) && !it.taking_over)
+        self.is_finalized() || self.newest_status().is_some_and(|status| is_copied(status) && !status.taking_over)
     }
 
     fn statuses(&self) -> impl Iterator<Item = &StatusReport> {
@@ -81,18 +81,18 @@ impl ControllerSurvey {
     pub(crate) fn leader(&self) -> Option<&StatusReport> {
         self.machines
             .iter()
-            .filter(|it| it.leads())
+            .filter(|machine| machine.leads())
             .filter_map(SurveyedMachine::status)
-            .max_by_key(|it| it.quorum.as_ref().map(|it| it.epoch))
+            .max_by_key(|status| status.quorum.as_ref().map(|quorum| quorum.epoch))
     }
 
     /// The leader's status, or else that with the longest log.
     pub fn newest_status(&self) -> Option<&StatusReport> {
-        self.leader().or_else(|| self.statuses().max_by_key(|it| it.log_end_offset))
+        self.leader().or_else(|| self.statuses().max_by_key(|status| status.log_end_offset))
     }
 
     pub(crate) fn count_data_dirs(&self, is_meant: impl Fn(DataDirState) -> bool) -> usize {
-        self.machines.iter().filter_map(SurveyedMachine::data_dir).filter(|it| is_meant(*it)).count()
+        self.machines.iter().filter_map(SurveyedMachine::data_dir).filter(|dir| is_meant(*dir)).count()
     }
 
     /// Whether any directory was left to Kafka's controller.
@@ -101,40 +101,42 @@ impl ControllerSurvey {
     }
 
     pub(crate) fn has_log_of_ours(&self) -> bool {
-        self.count_data_dirs(|it| it == DataDirState::Ours) > 0
+        self.count_data_dirs(|dir| dir == DataDirState::Ours) > 0
     }
 
     /// Whether a controller that answers shows that brokers depend on ours.
     pub fn is_in_charge(&self) -> bool {
-        self.newest_status().is_some_and(|it| is_copied(it) || it.taking_over)
+        self.newest_status().is_some_and(|status| is_copied(status) || status.taking_over)
     }
 
     /// Whether the leader counts this controller's vote.
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
-        self.find_member(id).is_some_and(|it| it.voter)
+        self.find_member(id).is_some_and(|member| member.voter)
     }
 
     /// What the leader knows of a controller, if that is in its quorum.
     pub(crate) fn find_member(&self, id: NodeId) -> Option<&MemberReport> {
-        self.leader()?.quorum.as_ref()?.members.iter().find(|it| it.id == id.0)
+        self.leader()?.quorum.as_ref()?.members.iter().find(|member| member.id == id.0)
     }
 
     /// Whether every controller runs, and follows one leader.
     pub(crate) fn is_quorum_complete(&self) -> bool {
-        let is_in_step = self.leader().and_then(|it| it.quorum.as_ref()).is_some_and(|quorum| {
-            quorum.describe_silent_members().is_empty() && self.machines.iter().all(|it| self.is_voter(it.id))
+        let is_in_step = self.leader().and_then(|status| status.quorum.as_ref()).is_some_and(|quorum| {
+            quorum.describe_silent_members().is_empty() && self.machines.iter().all(|machine| self.is_voter(machine.id))
         });
-        is_in_step
-            && self.machines.iter().all(|it| it.status().is_some() && it.data_dir() != Some(DataDirState::RolledBack))
+        let runs = |machine: &SurveyedMachine| {
+            machine.status().is_some() && machine.data_dir() != Some(DataDirState::RolledBack)
+        };
+        is_in_step && self.machines.iter().all(runs)
     }
 
     /// Whether there is still a way back; `None` if that is not known, because no controller leads that may have a log.
     pub fn can_be_undone(&self) -> Option<bool> {
-        if self.is_any_handed_over() || self.statuses().any(|it| it.finalized) {
+        if self.is_any_handed_over() || self.statuses().any(|status| status.finalized) {
             return Some(false);
         }
-        let is_untouched = self.count_data_dirs(|it| it != DataDirState::Ours) == self.machines.len();
-        (is_untouched || self.leader().is_some()).then_some(true)
+        let is_untouched = self.count_data_dirs(|dir| dir != DataDirState::Ours) == self.machines.len();
+        if is_untouched || self.leader().is_some() { Some(true) } else { None }
     }
 
     /// Each machine with its state, on one line.
@@ -162,7 +164,7 @@ impl ControllerSurvey {
     /// # Errors
     /// A machine can't be reached or used.
     pub(crate) fn require_all_machines(&self) -> Result<(), Failure> {
-        let failures = self.machines.iter().filter_map(|it| it.state.as_ref().err());
+        let failures = self.machines.iter().filter_map(|machine| machine.state.as_ref().err());
         refuse_all(Failure::failed("not every controller's machine can be used"), failures).map_err(|failure| {
             failure.next("if one is gone for good, give its name to a new machine, then run the same command again")
         })

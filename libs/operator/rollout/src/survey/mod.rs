@@ -66,7 +66,7 @@ impl ClusterSurvey {
 
     /// Where operators are taking the cluster.
     pub fn direction(&self) -> RollDirection {
-        self.controllers.newest_status().map(|it| it.direction).unwrap_or_default()
+        self.controllers.newest_status().map(|status| status.direction).unwrap_or_default()
     }
 
     /// The brokers whose machines have answered.
@@ -84,20 +84,20 @@ impl ClusterSurvey {
         let start = "start the machines that are down, then run `zk2kraft migrate`";
         if controllers.is_any_handed_over() {
             let runs =
-                controllers.has_majority(|it| matches!(it, DataDirState::KafkaStarted | DataDirState::KafkaInCharge));
-            let leads = runs && controllers.count_data_dirs(|it| it == DataDirState::KafkaInCharge) > 0;
+                controllers.has_majority(|dir| matches!(dir, DataDirState::KafkaStarted | DataDirState::KafkaInCharge));
+            let leads = runs && controllers.count_data_dirs(|dir| dir == DataDirState::KafkaInCharge) > 0;
             return if leads {
                 Ok(())
             } else {
                 Err(lack.why("no majority of Kafka's controllers was seen with a leader").next(start))
             };
         }
-        if self.zookeeper().is_some_and(|it| it.controller.is_some()) {
+        if self.zookeeper().is_some_and(|zookeeper| zookeeper.controller.is_some()) {
             return Ok(());
         }
         let has_migration = self
             .has_migration()
-            .map_err(|it| it.while_doing("it is not known whether the cluster has a controller"))?;
+            .map_err(|failure| failure.while_doing("it is not known whether the cluster has a controller"))?;
         match controllers.leader() {
             _ if !has_migration => Err(lack.why("no broker has that role in ZooKeeper").next("start a broker")),
             Some(status) if !status.sealed => Ok(()),
@@ -117,7 +117,7 @@ impl ClusterSurvey {
         let modes = self.modes.clone().transpose()?;
         let inspect = |(id, state): (&NodeId, &Result<BrokerState, Failure>)| {
             let absent = |failure: Failure| Some(failure.next(advise_on_absent_broker(*id)));
-            let is_in_cluster = modes.as_ref().is_none_or(|it| it.get(*id) == Some(RegisteredMode::InKraftMode));
+            let is_in_cluster = modes.as_ref().is_none_or(|modes| modes.get(*id) == Some(RegisteredMode::InKraftMode));
             match state {
                 Err(failure) => absent(failure.clone().while_doing(format!("broker {id} can't be seen"))),
                 Ok(state) if !state.file.is_for_kraft_mode() => {
@@ -155,30 +155,42 @@ impl ClusterSurvey {
     }
 }
 
+async fn run_if<T>(is_needed: bool, work: impl Future<Output = T>) -> Option<T> {
+    if is_needed { Some(work.await) } else { None }
+}
+
 impl Rollout<'_> {
     /// Looks at everything, and changes nothing.
     pub async fn survey(&self) -> ClusterSurvey {
-        let listed = self.brokers.call_locally(|it| it.list_brokers());
+        let listed = self.brokers.call_locally(|port| port.list_brokers());
         let (mut controllers, mut brokers) = join(self.survey_controllers(), self.read_brokers(listed)).await;
+
         let is_open = !controllers.is_finalized();
         let has_taken_over = controllers.has_taken_over();
-        let direction =
-            controllers.leader().filter(|it| is_open && has_taken_over && !it.sealed).map(|it| it.direction);
+        let direction = match controllers.leader() {
+            Some(leader) if is_open && has_taken_over && !leader.sealed => Some(leader.direction),
+            _ => None,
+        };
         let accepted = self.list_accepted_for_looks();
         let question = direction.map(|direction| RollQuestion { direction, accepted, ..RollQuestion::default() });
-        let (zookeeper, health, roll, modes) = join4(
-            OptionFuture::from(is_open.then(|| self.read_zookeeper())),
-            OptionFuture::from((self.route.uses_migration_mode && !has_taken_over).then(|| self.read_health())),
-            OptionFuture::from(question.as_ref().map(|it| self.assess_roll(it))),
+        let needs_health = self.route.uses_migration_mode && !has_taken_over;
+
+        let (zookeeper, health, roll, mut modes) = join4(
+            run_if(is_open, self.read_zookeeper()),
+            run_if(needs_health, self.read_health()),
+            OptionFuture::from(question.as_ref().map(|question| self.assess_roll(question))),
             self.read_modes(&controllers),
         )
         .await;
         if matches!(zookeeper, Some(Ok(ZooKeeperState { has_migration: false, .. }))) {
             controllers.mark_outdated_logs();
         }
-        let modes = modes.filter(|_| controllers.has_taken_over());
+        if !controllers.has_taken_over() {
+            modes = None;
+        }
+
         // A broker that has joined since `init` must not be overlooked.
-        let in_log = modes.iter().flatten().flat_map(|it| it.list(|_| true));
+        let in_log = modes.iter().flatten().flat_map(|modes| modes.list(|_| true));
         let unlisted: BTreeSet<_> = in_log.filter(|id| !brokers.contains_key(id)).collect();
         brokers.extend(self.read_brokers(unlisted).await);
         ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers }
@@ -192,26 +204,26 @@ impl Rollout<'_> {
     /// The part of a survey that is cheap enough to be polled.
     pub async fn survey_controllers(&self) -> ControllerSurvey {
         let look = async |(id, host): (NodeId, String)| {
-            let state = self.controllers.call(format!("the look at {host}"), LOOK, |it| it.read_state(id)).await;
+            let state = self.controllers.call(format!("the look at {host}"), LOOK, |port| port.read_state(id)).await;
             SurveyedMachine { id, host, state }
         };
-        ControllerSurvey {
-            machines: join_all(self.controllers.call_locally(|it| it.list_controllers()).into_iter().map(look)).await,
-        }
+        let listed = self.controllers.call_locally(|port| port.list_controllers());
+        ControllerSurvey { machines: join_all(listed.into_iter().map(look)).await }
     }
 
     async fn read_modes(&self, controllers: &ControllerSurvey) -> Option<Result<BrokerModes, Failure>> {
         if !controllers.is_any_handed_over() {
-            return controllers.newest_status().map(|it| Ok(it.modes.clone()));
+            return controllers.newest_status().map(|status| Ok(status.modes.clone()));
         }
-        let readable = controllers
-            .select(|it| it.data_dir == DataDirState::KafkaInCharge && it.has_program && it.has_files_set_aside);
+        let readable = controllers.select(|state| {
+            state.data_dir == DataDirState::KafkaInCharge && state.has_program && state.has_files_set_aside
+        });
         let SurveyedMachine { id, host, .. } = readable.first()?;
-        Some(self.controllers.call(format!("the look at the log on {host}"), WORK, |it| it.read_brokers(*id)).await)
+        Some(self.controllers.call(format!("the look at the log on {host}"), WORK, |port| port.read_brokers(*id)).await)
     }
 
     pub(crate) async fn read_broker(&self, id: NodeId) -> Result<BrokerState, Failure> {
-        self.brokers.call(format!("the look at the machine of broker {id}"), LOOK, |it| it.read_state(id)).await
+        self.brokers.call(format!("the look at the machine of broker {id}"), LOOK, |port| port.read_state(id)).await
     }
 
     pub(crate) async fn read_brokers(&self, ids: impl IntoIterator<Item = NodeId>) -> BrokerStates {
@@ -219,14 +231,14 @@ impl Rollout<'_> {
     }
 
     pub(crate) async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
-        self.cluster.call("the look at ZooKeeper", LOOK, |it| it.read_zookeeper()).await
+        self.cluster.call("the look at ZooKeeper", LOOK, |port| port.read_zookeeper()).await
     }
 
     pub(crate) async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
-        self.cluster.call("the look at the partitions", WORK, |it| it.read_health()).await
+        self.cluster.call("the look at the partitions", WORK, |port| port.read_health()).await
     }
 
     pub(crate) async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        self.leader.call("the question to the active controller", 2 * LOOK, |it| it.assess_roll(question)).await
+        self.leader.call("the question to the active controller", 2 * LOOK, |port| port.assess_roll(question)).await
     }
 }

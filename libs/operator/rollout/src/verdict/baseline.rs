@@ -113,7 +113,7 @@ impl ClusterBaseline {
         if !new.listeners.is_empty() {
             return Some(new);
         }
-        (now.count as f64 > count_max).then(|| now.clone())
+        if now.count as f64 > count_max { Some(now.clone()) } else { None }
     }
 
     /// How many refusals of an old kind the past explains. Many clients may share an address, so one mistyped password must not

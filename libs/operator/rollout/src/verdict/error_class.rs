@@ -85,10 +85,10 @@ pub(super) fn classify(kind: &str) -> ErrorClass {
     if CHANGED_ANSWERS.contains(&kind) {
         return ErrorClass::ChangedAnswer;
     }
-    if ANSWERS.iter().any(|it| kind.ends_with(it)) {
+    if ANSWERS.iter().any(|ending| kind.ends_with(ending)) {
         return ErrorClass::Answer;
     }
-    if ROUTINE.iter().any(|it| kind.ends_with(it)) {
+    if ROUTINE.iter().any(|ending| kind.ends_with(ending)) {
         return ErrorClass::Routine;
     }
     match kind.split_once('.').and_then(|(_, error)| kafka_common::is_retriable(error)) {

@@ -80,7 +80,7 @@ pub(super) fn keep_lasting(
 ) {
     let seconds = later.uptime.saturating_sub(earlier.uptime).as_secs_f64().max(1.0);
     suspects.retain(|kind, rate| {
-        let count_in = |counters: &ClientCounters| counters.errors.get(kind).map_or(0, |it| it.count);
+        let count_in = |counters: &ClientCounters| counters.errors.get(kind).map_or(0, |errors| errors.count);
         let added = count_in(later).saturating_sub(count_in(earlier)) as f64;
         *rate = added / seconds;
         added >= (find_limit(baseline, kind) * seconds).floor()

@@ -155,20 +155,22 @@ impl Rollout<'_> {
         if report.clients.is_restarting || self.verdicts.borrow().broker == Some(id) {
             return Ok(());
         }
+
         let roll_call =
             self.take_roll_call(RollCallOccasion::Restart(id), report, &self.survey_controllers().await).await;
-        let time = since.map(|it| format!("; judged in {}", format_duration(it.elapsed()))).unwrap_or_default();
+        let time = since.map(|since| format!("; judged in {}", format_duration(since.elapsed()))).unwrap_or_default();
         self.console.print_event(&format!("clients after the restart of broker {id}: {}{time}", summarize(&roll_call)));
         self.console.announce(&MessageCode::RestartJudged.about(id));
+
         let mut shown = self.verdicts.borrow_mut();
-        for row in roll_call.rows.iter().filter(|it| !it.is_blocking()) {
+        for row in roll_call.rows.iter().filter(|row| !row.is_blocking()) {
             let line = format_row(row, BRIEF_NAMES_MAX);
             if row.answer != ClientAnswer::NotSeen || shown.lines.insert(line.clone()) {
                 self.console.print(&line);
             }
         }
         refuse_unaccepted(&roll_call, true)?;
-        shown.broker = report.clients.awaited.is_empty().then_some(id);
+        shown.broker = if report.clients.awaited.is_empty() { Some(id) } else { None };
         Ok(())
     }
 
@@ -214,7 +216,7 @@ impl Rollout<'_> {
     }
 
     pub(crate) async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
-        self.brokers.call(format!("the look at the clients of broker {id}"), WORK, |it| it.read_clients(id)).await
+        self.brokers.call(format!("the look at the clients of broker {id}"), WORK, |port| port.read_clients(id)).await
     }
 
     /// Reads these brokers, and again for as long as one of their errors may be frequent.
@@ -273,7 +275,7 @@ impl Rollout<'_> {
                 drop_routine(&mut suspects);
             }
             let earlier = self.verdicts.borrow_mut().counters.insert(id, counters.clone());
-            if let Some(earlier) = earlier.filter(|it| is_recent(it, counters)) {
+            if let Some(earlier) = earlier.filter(|earlier| is_recent(earlier, counters)) {
                 keep_lasting(&mut suspects, &evidence.baseline, &earlier, counters);
             }
             Some(self.watch_suspects(id, suspects, &evidence.baseline, counters.clone(), read_at).await)

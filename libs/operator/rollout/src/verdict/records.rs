@@ -65,20 +65,19 @@ impl Rollout<'_> {
         reading: ClientReading,
         is_any_migrated: bool,
     ) -> Result<(), Failure> {
-        let first = match is_any_migrated {
-            true => self.load::<BrokerBaseline>(&name_baseline(id)).and_then(|it| it.first),
-            false => Some(reading.clone()),
-        };
-        if !is_any_migrated {
+        let first = if is_any_migrated {
+            self.load::<BrokerBaseline>(&name_baseline(id)).and_then(|baseline| baseline.first)
+        } else {
             self.save_controller_counts(&BTreeMap::new())?;
-        }
+            Some(reading.clone())
+        };
         self.save(&name_baseline(id), &BrokerBaseline { first, last: reading })?;
         self.save_history(id, &BrokerHistory::default())
     }
 
     pub(super) fn load_baseline(&self) -> ClusterBaseline {
         let mut baseline = ClusterBaseline::default();
-        for id in self.brokers.call_locally(|it| it.list_brokers()) {
+        for id in self.brokers.call_locally(|port| port.list_brokers()) {
             if let Some(broker) = self.load(&name_baseline(id)) {
                 baseline.add(id, &broker);
             }

@@ -111,7 +111,8 @@ impl ClientEvidence {
         rows.extend(self.list_future_refusals(occasion, accepted));
         rows.retain(|row| row.things.count > 0 || row.subject == RowSubject::Other);
         for row in &mut rows {
-            row.is_accepted = !row.accept.is_empty() && row.accept.iter().all(|it| accepted.includes(it));
+            row.is_accepted =
+                !row.accept.is_empty() && row.accept.iter().all(|acceptance| accepted.includes(acceptance));
         }
         rows.sort_by_key(|row| row.answer);
         RollCall { evidence: self.describe_evidence(), rows }
@@ -119,7 +120,7 @@ impl ClientEvidence {
 
     /// The refusals that the cluster did not have, by kind.
     pub(super) fn list_new_refusals(&self) -> BTreeMap<String, KindTally> {
-        let periods = Vec::from_iter(self.brokers.values().map(|it| it.total.counted_for));
+        let periods = Vec::from_iter(self.brokers.values().map(|broker| broker.total.counted_for));
         let mut new = BTreeMap::new();
         for (kind, errors) in self.sum_errors() {
             if classify(&kind) == ErrorClass::Refusal
@@ -180,7 +181,7 @@ impl ClientEvidence {
     /// Why errors that are not a fault may have harmed a client all the same.
     fn describe_doubt(&self, kind: &str, errors: &ClusterTally) -> Option<String> {
         // Those have a row of their own.
-        if self.brokers.values().any(|it| it.frequent.contains_key(kind)) {
+        if self.brokers.values().any(|broker| broker.frequent.contains_key(kind)) {
             return None;
         }
         let how_often = format!("{} at {}", count_times(errors.tally.count), errors.name_places());
@@ -197,8 +198,10 @@ impl ClientEvidence {
             }
             ErrorClass::Answer | ErrorClass::Routine => return None,
         };
-        let is_new = !self.baseline.has_kind(kind);
-        is_new.then(|| format!("answered {how_often}, and never before the restarts. {doubt}"))
+        if self.baseline.has_kind(kind) {
+            return None;
+        }
+        Some(format!("answered {how_often}, and never before the restarts. {doubt}"))
     }
 
     fn describe_refusal(&self, new: &KindTally, places: &str) -> String {
@@ -207,7 +210,8 @@ impl ClientEvidence {
             text += &format!(", on listener {}", abbreviate_list(&new.listeners, NAMED_MAX, new.listeners.len()));
         }
         let suspects = self.describe_suspect_software(&new.listeners);
-        let are_only_handshakes = !new.clients.is_empty() && new.clients.values().all(|(it, _)| it.is_in_handshake);
+        let are_only_handshakes =
+            !new.clients.is_empty() && new.clients.values().all(|(client, _)| client.is_in_handshake);
         if !suspects.is_empty() && !are_only_handshakes {
             text += &format!(
                 ". Software that has lost connections there: {}",
@@ -266,6 +270,7 @@ impl ClientEvidence {
         let Some(ClientVerdict { coverage, unseen, remarks, .. }) = &self.verdict else {
             return vec![make_remark("topics and groups, which are only watched until the finalization".to_owned())];
         };
+
         let lists: [(ClientAnswer, RowSubject, &NameSample, &str); 9] = [
             (Served, Topic, &coverage.served_topics, "written at the new release"),
             (Served, Group, &coverage.served_groups, "committed at the new release"),
@@ -286,6 +291,7 @@ impl ClientEvidence {
         for (answer, subject, names, detail) in lists {
             rows.push(RollCallRow::new(answer, subject, names.clone(), detail));
         }
+
         let mut on_zookeeper = Vec::new();
         for (count, noun) in [(coverage.topics_on_zookeeper, "topic"), (coverage.groups_on_zookeeper, "group")] {
             if count > 0 {
@@ -324,6 +330,7 @@ impl ClientEvidence {
             };
             unlogged.entry(gap).or_default().push(*id);
         }
+
         let make_row = |detail: String, ids: &[NodeId]| {
             RollCallRow::new(NotSeen, RowSubject::Broker, ids.iter().map(NodeId::to_string).collect(), detail)
         };
@@ -338,7 +345,8 @@ impl ClientEvidence {
         for (detail, ids) in unlogged {
             rows.push(make_row(detail, &ids));
         }
-        let restarted = Vec::from_iter(self.brokers.iter().filter(|(_, it)| it.has_gap).map(|(id, _)| *id));
+
+        let restarted = Vec::from_iter(self.brokers.iter().filter(|(_, broker)| broker.has_gap).map(|(id, _)| *id));
         rows.push(make_row(
             "refusals between a reading and a later restart, because a restart clears the counts".to_owned(),
             &restarted,
@@ -354,25 +362,27 @@ impl ClientEvidence {
     }
 
     fn describe_evidence(&self) -> Vec<String> {
-        let periods = Vec::from_iter(self.brokers.values().map(|it| it.total.counted_for).filter(|it| !it.is_zero()));
+        let periods = Vec::from_iter(
+            self.brokers.values().map(|broker| broker.total.counted_for).filter(|period| !period.is_zero()),
+        );
         let mut counts = format!(
             "errors were counted at {} of {} in KRaft mode",
             periods.len(),
             counted(self.brokers.len(), "broker")
         );
-        match periods.iter().min().zip(periods.iter().max()) {
-            Some((shortest, longest)) if shortest == longest => {
-                counts += &format!(", for {}", format_duration(*longest))
+        if let Some(shortest) = periods.iter().min()
+            && let Some(longest) = periods.iter().max()
+        {
+            counts += &format!(", for {}", format_duration(*shortest));
+            if longest != shortest {
+                counts += &format!(" to {}", format_duration(*longest));
             }
-            Some((shortest, longest)) => {
-                counts += &format!(", for {} to {}", format_duration(*shortest), format_duration(*longest));
-            }
-            None => {}
         }
         let answering = self.controllers.len();
         if answering > 0 {
             counts += &format!(", and at {} of zk2kraft", counted(answering, "controller"));
         }
+
         let mut sentences = vec![counts];
         if let Some(ClientVerdict { coverage, .. }) = &self.verdict {
             sentences.push(format!(

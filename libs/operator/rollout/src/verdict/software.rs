@@ -14,7 +14,7 @@ type SoftwareSet<'a> = BTreeSet<&'a ClientSoftware>;
 impl ClientEvidence {
     pub(super) fn judge_software(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
         let make_row = |answer, software: SoftwareSet<'_>, detail: &str| {
-            let names = software.iter().map(|it| self.name_software(it)).collect();
+            let names = software.iter().map(|one| self.name_software(one)).collect();
             RollCallRow::new(answer, RowSubject::Software, names, detail)
         };
         let logged_in = self.list_logged_in_software();
@@ -27,18 +27,24 @@ impl ClientEvidence {
                 None => served.insert(software),
             };
         }
+
         let mut rows = vec![make_row(Served, served, "connected to the new release")];
         for (reason, software) in faulty {
             rows.push(make_row(NotSeen, software, &format!("connected, but {reason}, and no broker would show that")));
         }
         rows.push(make_row(NotSeen, doubtful.clone(), "at a listener where logins fail, and brokers don't say whose"));
 
-        let (named, unnamed): (SoftwareSet<'_>, _) = self.baseline.software.iter().partition(|it| it.is_named());
+        let (named, unnamed): (SoftwareSet<'_>, _) =
+            self.baseline.software.iter().partition(|software| software.is_named());
         let mut missing = &named - &doubtful;
+
         if let RollCallOccasion::Restart(id) = occasion {
-            missing.retain(|it| self.baseline.connected.get(&id).is_some_and(|before| before.contains_key(it)));
+            missing.retain(|software| {
+                self.baseline.connected.get(&id).is_some_and(|before| before.contains_key(software))
+            });
             if let Some(now) = self.brokers.get(&id) {
-                missing.retain(|it| !now.total.served.contains(it) && !now.total.doubtful.contains(it));
+                missing
+                    .retain(|software| !now.total.served.contains(software) && !now.total.doubtful.contains(software));
             }
             rows.push(make_row(
                 NotSeen,
@@ -59,7 +65,9 @@ impl ClientEvidence {
     /// The software at these listeners that may be what is refused, each with its connections to the migrated brokers.
     pub(super) fn describe_suspect_software(&self, listeners: &BTreeSet<String>) -> Vec<String> {
         let mut suspects = Vec::new();
-        for software in self.list_doubtful_software().into_iter().filter(|it| listeners.contains(&it.listener)) {
+        for software in
+            self.list_doubtful_software().into_iter().filter(|software| listeners.contains(&software.listener))
+        {
             let before: u64 = self.brokers.keys().filter_map(|id| self.baseline.connected.get(id)?.get(software)).sum();
             let now = self.count_connections(software);
             if now == 0 || now < before {
@@ -70,12 +78,12 @@ impl ClientEvidence {
     }
 
     fn list_counters(&self) -> impl Iterator<Item = &ClientCounters> {
-        self.brokers.values().filter_map(|it| it.reading.as_ref().ok()?.counters.as_ref().ok())
+        self.brokers.values().filter_map(|broker| broker.reading.as_ref().ok()?.counters.as_ref().ok())
     }
 
     fn count_connections(&self, software: &ClientSoftware) -> u64 {
-        let all = self.list_counters().flat_map(|it| &it.connections);
-        all.filter(|(it, _)| it == software).map(|(_, count)| count).sum()
+        let all = self.list_counters().flat_map(|counters| &counters.connections);
+        all.filter(|(connected, _)| connected == software).map(|(_, count)| count).sum()
     }
 
     /// Beside logins that have always failed, such as those of a health check, a connection is taken for a proof.
@@ -98,13 +106,13 @@ impl ClientEvidence {
 
     /// The software that has connected, and was never seen to get past a login that fails for some.
     fn list_doubtful_software(&self) -> SoftwareSet<'_> {
-        let connected: SoftwareSet<'_> = self.brokers.values().flat_map(|it| &it.total.doubtful).collect();
+        let connected: SoftwareSet<'_> = self.brokers.values().flat_map(|broker| &broker.total.doubtful).collect();
         &connected - &self.list_logged_in_software()
     }
 
     /// A client that sees that Kafka 4 lacks a version does not send it, so it fails without a refusal.
     fn find_fault_without_trace(&self, software: &ClientSoftware) -> Option<&'static str> {
-        if self.list_counters().any(|it| it.release.starts_with("3.")) {
+        if self.list_counters().any(|counters| counters.release.starts_with("3.")) {
             return None;
         }
         match predict_kafka_4_support(&software.name, &software.version, ClientLogin::None) {

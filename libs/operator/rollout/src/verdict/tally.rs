@@ -51,7 +51,10 @@ impl KindTally {
         self.listeners.extend(other.listeners.iter().cloned());
         for (identity, (client, count)) in &other.clients {
             let (_, own) = self.clients.entry(identity.clone()).or_insert_with(|| (client.clone(), Some(0)));
-            *own = own.zip(*count).map(|(own, count)| join(own, count));
+            *own = match (*own, *count) {
+                (Some(own), Some(count)) => Some(join(own, count)),
+                _ => None,
+            };
         }
     }
 }
@@ -73,15 +76,15 @@ impl ClientTally {
         let mut tally = Self::default();
         if let Ok(counters) = &reading.counters {
             tally.counted_for = counters.uptime;
-            for (kind, errors) in counters.errors.iter().filter(|(_, it)| it.count > 0) {
+            for (kind, errors) in counters.errors.iter().filter(|(_, errors)| errors.count > 0) {
                 tally.errors.entry(kind.clone()).or_default().count = errors.count;
             }
             if let Some(logins) = tally.errors.get_mut(FAILED_LOGIN) {
                 logins.listeners.clone_from(&counters.listeners_with_failed_logins);
             }
             // A client that is refused has a connection too, for a moment.
-            let are_logins_failing = counters.errors.get(FAILED_LOGIN).is_some_and(|it| it.minute_rate > 0.0);
-            for (software, connections) in counters.connections.iter().filter(|(it, _)| it.is_named()) {
+            let are_logins_failing = counters.errors.get(FAILED_LOGIN).is_some_and(|logins| logins.minute_rate > 0.0);
+            for (software, connections) in counters.connections.iter().filter(|(software, _)| software.is_named()) {
                 let has_any_login_failed = counters.listeners_with_failed_logins.contains(&software.listener);
                 if !has_any_login_failed || *connections > 0 && !are_logins_failing {
                     tally.served.insert(software.clone());

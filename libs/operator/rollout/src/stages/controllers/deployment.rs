@@ -24,35 +24,46 @@ pub(super) fn find_lost_logs<'a>(
     survey: &'a ClusterSurvey,
     options: &RolloutOptions,
 ) -> Result<Vec<&'a SurveyedMachine>, Failure> {
-    if let Some(machine) = survey.controllers.select(|it| it.data_dir == DataDirState::Outdated).first() {
+    if let Some(machine) = survey.controllers.select(|state| state.data_dir == DataDirState::Outdated).first() {
         return Err(Failure::blocked(format!("{} has missed the last rollback, and still has that log", machine.host))
             .next("`zk2kraft rollback` removes it; then begin again"));
     }
-    let empty = survey.controllers.select(|it| it.data_dir == DataDirState::Absent);
+    let empty = survey.controllers.select(|state| state.data_dir == DataDirState::Absent);
     if empty.is_empty() || survey.controllers.is_finalized() {
         return Ok(Vec::new());
     }
-    let has_quorum = survey.controllers.has_majority(|it| it == DataDirState::Ours);
+
+    let has_quorum = survey.controllers.has_majority(|dir| dir == DataDirState::Ours);
     if !survey.has_migration()? {
         // No log has anything yet, but a quorum refuses a member whose directory has changed.
-        return Ok(if has_quorum && survey.controllers.newest_status().is_some() { empty } else { Vec::new() });
+        if has_quorum && survey.controllers.newest_status().is_some() {
+            return Ok(empty);
+        }
+        return Ok(Vec::new());
     }
+
     let refusal = Failure::blocked("a migration of this cluster has begun, and not every controller has its log")
-        .whys(empty.iter().map(|it| format!("controller {} on {} has none", it.id, it.host)))
+        .whys(empty.iter().map(|machine| format!("controller {} on {} has none", machine.id, machine.host)))
         .next("if a disk is not mounted, mount it, then run the same command again");
     if !has_quorum {
         return Err(refusal.next(format!("if most logs are lost, {GO_BACK_BY_HAND}")));
     }
-    if empty.iter().all(|it| options.lost_logs.contains(&it.id)) {
+    if empty.iter().all(|machine| options.lost_logs.contains(&machine.id)) {
         return Ok(empty);
     }
+
     let is_going_back = survey.direction() == RollDirection::Back;
     if is_going_back && !options.cancels_rollback {
         return Err(refusal.next_by(OperatorAction::RollBack, "or finish the rollback, which needs only a majority"));
     }
+    let mut flags = String::new();
     // Each of the two flags alone would be refused, with the advice to use the other.
-    let turn = is_going_back.then(|| " --cancel-rollback".to_owned());
-    let flags: String = turn.into_iter().chain(empty.iter().map(|it| format!(" --lost-log {}", it.id))).collect();
+    if is_going_back {
+        flags += " --cancel-rollback";
+    }
+    for machine in &empty {
+        flags += &format!(" --lost-log {}", machine.id);
+    }
     Err(refusal.next(format!(
         "if the machine or its disk was replaced, `zk2kraft migrate{flags}` has it fetch the leader's log"
     )))
@@ -64,22 +75,29 @@ impl Rollout<'_> {
     pub(super) async fn deploy_controllers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let controllers = &survey.controllers;
         let lost = find_lost_logs(survey, &self.options)?;
-        if controllers.is_finalized() && controllers.count_data_dirs(|it| it == DataDirState::Absent) > 0 {
+        if controllers.is_finalized() && controllers.count_data_dirs(|dir| dir == DataDirState::Absent) > 0 {
             return self.start_controllers().await;
         }
-        let outdated = try_join_all(controllers.machines.iter().map(|it| self.find_outdated(it))).await?;
+
+        let outdated = try_join_all(controllers.machines.iter().map(|machine| self.find_outdated(machine))).await?;
         refuse_quorum_changes(survey, &outdated)?;
         refuse_lockout(survey, &outdated)?;
+
         if !lost.is_empty() {
             // A controller that has forgotten its votes could elect a leader that lacks acknowledged changes, so it
             // leaves the quorum first.
             let now = self
-                .start_until(|it| it.data_dir() == Some(DataDirState::Ours), |it| it.leader().is_some(), BEGIN_ANEW)
+                .start_until(
+                    |machine| machine.data_dir() == Some(DataDirState::Ours),
+                    |controllers| controllers.leader().is_some(),
+                    BEGIN_ANEW,
+                )
                 .await?;
-            for SurveyedMachine { id, .. } in lost.into_iter().filter(|it| now.find_member(it.id).is_some()) {
-                self.leader.call(format!("the removal of voter {id}"), 2 * LOOK, |it| it.remove_voter(*id)).await?;
+            for SurveyedMachine { id, .. } in lost.into_iter().filter(|machine| now.find_member(machine.id).is_some()) {
+                self.leader.call(format!("the removal of voter {id}"), 2 * LOOK, |port| port.remove_voter(*id)).await?;
             }
         }
+
         let changed = controllers
             .machines
             .iter()
@@ -89,11 +107,12 @@ impl Rollout<'_> {
         let is_needed = |machine: &SurveyedMachine| {
             controllers.is_in_charge()
                 && machine.status().is_some()
-                && controllers.find_member(machine.id).is_some_and(|it| it.is_in_step())
+                && controllers.find_member(machine.id).is_some_and(|member| member.is_in_step())
         };
         let (mut in_turn, at_once): (Vec<_>, Vec<_>) = changed.partition(|(machine, _)| is_needed(machine));
+
         for (machine, files) in
-            in_turn.iter().chain(&at_once).filter(|(it, _)| it.data_dir() == Some(DataDirState::Ours))
+            in_turn.iter().chain(&at_once).filter(|(machine, _)| machine.data_dir() == Some(DataDirState::Ours))
         {
             self.console.print(&format!("{} has another {}", machine.host, files.paths.join(", ")));
         }
@@ -104,6 +123,7 @@ impl Rollout<'_> {
             )
             .await?;
         }
+
         change_together(at_once.iter().map(|(machine, files)| self.install_controller(machine, files))).await?;
         self.start_controllers().await?;
         in_turn.sort_by_key(|(machine, _)| machine.leads());
@@ -113,7 +133,7 @@ impl Rollout<'_> {
 
     pub(crate) async fn save_setup(&self, machines: &[&SurveyedMachine]) -> Result<(), Failure> {
         let save = machines.iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the copy of zk2kraft.toml to {host}"), LOOK, |it| it.save_setup(*id))
+            self.controllers.call(format!("the copy of zk2kraft.toml to {host}"), LOOK, |port| port.save_setup(*id))
         });
         change_together(save).await
     }
@@ -122,7 +142,9 @@ impl Rollout<'_> {
         &self,
         SurveyedMachine { id, host, .. }: &SurveyedMachine,
     ) -> Result<OutdatedFiles, Failure> {
-        self.controllers.call(format!("the look at the files on {host}"), 2 * LOOK, |it| it.find_outdated(*id)).await
+        self.controllers
+            .call(format!("the look at the files on {host}"), 2 * LOOK, |port| port.find_outdated(*id))
+            .await
     }
 
     /// The files change only while it is stopped, so that a controller that has them also runs with them.
@@ -137,7 +159,7 @@ impl Rollout<'_> {
         }
         self.stop_controller(machine).await?;
         self.controllers
-            .call(format!("the installation on {}", machine.host), WORK, |it| it.install(machine.id, files))
+            .call(format!("the installation on {}", machine.host), WORK, |port| port.install(machine.id, files))
             .await
     }
 }
@@ -145,7 +167,7 @@ impl Rollout<'_> {
 /// Refuses files that would cut the first controller off from the others. If only a minority differs, that is the one
 /// that is cut off.
 fn refuse_quorum_changes(survey: &ClusterSurvey, outdated: &[OutdatedFiles]) -> Result<(), Failure> {
-    let differing: Vec<_> = outdated.iter().filter(|it| !it.quorum_changes.is_empty()).collect();
+    let differing: Vec<_> = outdated.iter().filter(|files| !files.quorum_changes.is_empty()).collect();
     match differing.first() {
         Some(files) if 2 * differing.len() > outdated.len() && survey.has_migration()? => {
             Err(Failure::blocked("this folder does not fit the controllers that are in charge, so no file was replaced")

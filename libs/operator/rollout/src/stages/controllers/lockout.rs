@@ -34,6 +34,7 @@ impl ControllerListener {
         let prefix = format!("listener.name.{}.", name.to_lowercase());
         let protocol = SecurityProtocol::in_map(file.get(PROTOCOL_MAP), name).ok().flatten();
         let protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
+
         let mut general = vec![keys::VOTERS, MECHANISM];
         // Beside SASL only the listener's own key counts (KIP-684).
         if protocol.tls && !protocol.sasl {
@@ -48,6 +49,7 @@ impl ControllerListener {
                 settings.insert(key.to_owned(), value.trim().to_owned());
             }
         }
+
         let mut passwords = BTreeMap::new();
         // Users that can't be read stay among the settings, so that any change of them counts.
         if let Some(options) = read_plain_login(file) {
@@ -58,13 +60,15 @@ impl ControllerListener {
                 }
             }
         }
-        let has_authorizer = file.get("authorizer.class.name").is_some_and(|it| !it.trim().is_empty());
-        let super_users = file.get("super.users").unwrap_or_default().split(';').map(|it| it.trim().to_owned());
-        Self { protocol, settings, passwords, super_users: has_authorizer.then(|| super_users.collect()) }
+
+        let has_authorizer = file.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
+        let super_users = file.get("super.users").unwrap_or_default().split(';').map(|user| user.trim().to_owned());
+        let super_users = if has_authorizer { Some(super_users.collect()) } else { None };
+        Self { protocol, settings, passwords, super_users }
     }
 
     fn allows_everything_to(&self, principal: &str) -> bool {
-        self.super_users.as_ref().is_none_or(|it| it.contains(principal))
+        self.super_users.as_ref().is_none_or(|users| users.contains(principal))
     }
 
     /// What would change for a broker with this login, in sentences without secrets. If the login is not known, the
@@ -80,7 +84,7 @@ impl ControllerListener {
             }
         }
         for (user, password) in &self.passwords {
-            let is_used = login.is_none_or(|it| it.user == *user && it.password == *password);
+            let is_used = login.is_none_or(|login| login.user == *user && login.password == *password);
             match new.passwords.get(user) {
                 None if is_used => changes.push(format!("the user {user} would be removed")),
                 Some(other) if is_used && other != password => {
@@ -159,23 +163,51 @@ fn list_needed_changes(id: NodeId, state: &BrokerState, new: &Properties) -> Opt
     };
     let listener = needed.get(keys::LISTENER_NAMES)?;
     let prefix = format!("listener.name.{}.", listener.to_lowercase());
+
     let mut changes = Vec::new();
     for (key, value) in needed.iter() {
         let is_about_controllers = key.starts_with(&prefix) || [keys::VOTERS, MECHANISM].contains(&key);
-        let is_from_old_file = key.starts_with(&prefix) && old.iter().any(|(_, it)| it == value);
-        if is_about_controllers
-            && !is_from_old_file
-            && !key.ends_with("sasl.jaas.config")
-            && written.get(key) != Some(value)
-        {
+        let is_from_old_file = key.starts_with(&prefix) && old.iter().any(|(_, old_value)| old_value == value);
+        let is_login = key.ends_with("sasl.jaas.config");
+        let is_needed = is_about_controllers && !is_from_old_file && !is_login;
+        if is_needed && written.get(key) != Some(value) {
             changes.push(format!("brokers would need another {key}"));
         }
     }
-    let [needed, written] = [&needed, &written].map(|it| SecurityProtocol::in_map(it.get(PROTOCOL_MAP), listener).ok());
-    if needed != written {
+
+    let find_protocol = |file: &Properties| SecurityProtocol::in_map(file.get(PROTOCOL_MAP), listener).ok();
+    if find_protocol(&needed) != find_protocol(&written) {
         changes.push(format!("brokers would need another protocol for {listener}"));
     }
     Some(changes)
+}
+
+/// What the new files of one controller would take away, each with the broker that it concerns.
+fn list_lockouts(
+    survey: &ClusterSurvey,
+    logins: &[(NodeId, Option<BrokerLogin>)],
+    files: &OutdatedFiles,
+) -> Vec<(NodeId, String)> {
+    let Some(installed_settings) = &files.installed_settings else { return Vec::new() };
+    let installed = ControllerListener::of(installed_settings);
+    let new = ControllerListener::of(&files.new_settings);
+
+    let mut lockouts = Vec::new();
+    for (id, login) in logins {
+        for change in installed.list_changes(&new, login.as_ref()) {
+            lockouts.push((*id, change));
+        }
+    }
+    if !files.replaced.0.is_empty()
+        && let Some(settings) = &files.settings_for_brokers
+    {
+        for (id, state) in survey.seen_brokers() {
+            for change in list_needed_changes(id, state, settings).unwrap_or_default() {
+                lockouts.push((id, change));
+            }
+        }
+    }
+    lockouts
 }
 
 /// Refuses settings that take something away from brokers which depend on the controllers. If only a minority of the
@@ -186,27 +218,16 @@ pub(super) fn refuse_lockout(survey: &ClusterSurvey, outdated: &[OutdatedFiles])
     let mut brokers = BTreeSet::new();
     let mut changed_controllers = 0;
     for files in outdated {
-        let Some(installed) = files.installed_settings.as_ref().map(ControllerListener::of) else { continue };
-        let new = ControllerListener::of(&files.new_settings);
-        let mut is_changed = false;
-        for (id, login) in &logins {
-            for change in installed.list_changes(&new, login.as_ref()) {
-                changes.insert(change);
-                brokers.insert(*id);
-                is_changed = true;
-            }
+        let lockouts = list_lockouts(survey, &logins, files);
+        if !lockouts.is_empty() {
+            changed_controllers += 1;
         }
-        if let Some(new) = files.settings_for_brokers.as_ref().filter(|_| !files.replaced.0.is_empty()) {
-            for (id, state) in survey.seen_brokers() {
-                for change in list_needed_changes(id, state, new).unwrap_or_default() {
-                    changes.insert(change);
-                    brokers.insert(id);
-                    is_changed = true;
-                }
-            }
+        for (id, change) in lockouts {
+            brokers.insert(id);
+            changes.insert(change);
         }
-        changed_controllers += usize::from(is_changed);
     }
+
     if 2 * changed_controllers <= outdated.len() {
         return Ok(());
     }

@@ -37,29 +37,31 @@ impl MigrationStage for ControllersStage {
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         survey.controllers.require_all_machines()?;
         deployment::find_lost_logs(survey, &rollout.options)?;
-        let is_left_behind = |it: &BrokerState| {
-            it.is_switched() || it.file.has_migration_block() && !survey.controllers.has_log_of_ours()
+        let is_left_behind = |state: &BrokerState| {
+            state.is_switched() || state.file.has_migration_block() && !survey.controllers.has_log_of_ours()
         };
         if !survey.has_migration()?
-            && let Some((id, _)) = survey.seen_brokers().find(|(_, it)| is_left_behind(it))
+            && let Some((id, _)) = survey.seen_brokers().find(|(_, state)| is_left_behind(state))
         {
             return Err(Failure::blocked(format!(
                 "broker {id} is still set up for the controllers of an earlier attempt"
             ))
             .next("`zk2kraft rollback` returns it; then begin again"));
         }
+
         // The last restarts of such a rollback have no controllers that could keep us out.
         if rollout.route.uses_migration_mode
-            && survey.controllers.count_data_dirs(|it| it == DataDirState::RolledBack) > 0
+            && survey.controllers.count_data_dirs(|dir| dir == DataDirState::RolledBack) > 0
         {
             return Err(Failure::blocked("a rollback has given the controller role back, and has not ended")
                 .next("`zk2kraft rollback` removes the migration settings and the controllers; then begin again"));
         }
+
         // Nothing is copied to a machine before the cluster has passed the checks.
         if !survey.controllers.has_log_of_ours() {
             rollout.check_cluster().await?;
         }
-        let hosts: Vec<_> = survey.controllers.machines.iter().map(|it| it.host.as_str()).collect();
+        let hosts: Vec<_> = survey.controllers.machines.iter().map(|machine| machine.host.as_str()).collect();
         Ok(vec![format!("the controllers would be installed and started on {}", hosts.join(", "))])
     }
 
@@ -84,7 +86,7 @@ impl MigrationStage for ControllersStage {
             return Err(Failure::blocked("ZooKeeper still shows a migration, so no controller was removed")
                 .next("run the same command again"));
         }
-        change_together(reachable.iter().map(|it| rollout.stop_controller(it))).await?;
+        change_together(reachable.iter().map(|machine| rollout.stop_controller(machine))).await?;
         if rollout.read_zookeeper().await?.has_migration {
             return Err(Failure::blocked("the controllers have just taken over again, and are stopped now")
                 .next("run the same command again at once"));
@@ -94,7 +96,7 @@ impl MigrationStage for ControllersStage {
             rollout.console.save_audit_log(&audit_log)?;
         }
         let removals = reachable.into_iter().map(|SurveyedMachine { id, host, .. }| {
-            rollout.controllers.call(format!("the removal from {host}"), WORK, |it| it.remove_everything(*id))
+            rollout.controllers.call(format!("the removal from {host}"), WORK, |port| port.remove_everything(*id))
         });
         change_in_turn(removals).await
     }
@@ -104,7 +106,7 @@ impl Rollout<'_> {
     /// Who has asked the controllers for what, as lines of JSON.
     pub(super) async fn read_audit_logs(&self, survey: &ControllerSurvey) -> Result<Vec<u8>, Failure> {
         let read = survey.select(|_| true).into_iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the look at {host}"), LOOK, |it| it.read_audit_log(*id))
+            self.controllers.call(format!("the look at {host}"), LOOK, |port| port.read_audit_log(*id))
         });
         Ok(try_join_all(read).await?.concat())
     }

@@ -35,6 +35,7 @@ impl Rollout<'_> {
         if machines.is_empty() {
             return Ok(());
         }
+
         let direction = survey.direction();
         // Controllers that don't work can only get better, and the new files may be the cure.
         let working = self.list_working_brokers(direction).await.unwrap_or_default();
@@ -49,7 +50,7 @@ impl Rollout<'_> {
 
         self.console.print_event(&format!("{}, so the controllers get their old files back", silence.what()));
         let now = self.survey_controllers().await;
-        let leads = |id: NodeId| now.machines.iter().any(|it| it.id == id && it.leads());
+        let leads = |id: NodeId| now.machines.iter().any(|machine| machine.id == id && machine.leads());
         let mut machines = machines.to_vec();
         // Only the leader serves brokers, so it comes last: its successor must have the old files.
         machines.sort_by_key(|(machine, _)| leads(machine.id));
@@ -57,21 +58,22 @@ impl Rollout<'_> {
             let SurveyedMachine { id, host, .. } = machine;
             self.stop_controller(machine).await?;
             self.controllers
-                .call(format!("the restoration on {host}"), WORK, |it| it.restore(*id, &files.replaced))
+                .call(format!("the restoration on {host}"), WORK, |port| port.restore(*id, &files.replaced))
                 .await?;
             self.start_controllers().await?;
         }
+
         let failure =
             Failure::blocked("this folder locks brokers out of the controllers, so their old files were put back")
                 .why(format!("with the new files, {silence}"));
-        Err(match self.wait_for_brokers_again(direction, &working).await {
-            Ok(()) => failure
+        match self.wait_for_brokers_again(direction, &working).await {
+            Ok(()) => Err(failure
                 .why("with the old ones all brokers work again")
-                .next("undo your change in zk2kraft.toml or in secrets/"),
-            Err(silence) => failure
+                .next("undo your change in zk2kraft.toml or in secrets/")),
+            Err(silence) => Err(failure
                 .why(format!("with the old ones too, {silence}"))
-                .next("so the files may not be the cause: see `zk2kraft status`, and the log of such a broker"),
-        })
+                .next("so the files may not be the cause: see `zk2kraft status`, and the log of such a broker")),
+        }
     }
 
     /// The brokers that are not fenced, and that the active controller hears and reaches.

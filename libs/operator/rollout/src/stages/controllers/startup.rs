@@ -24,21 +24,21 @@ impl Rollout<'_> {
         &self,
         SurveyedMachine { id, host, .. }: &SurveyedMachine,
     ) -> Result<(), Failure> {
-        self.controllers.call(format!("the start of the controller on {host}"), 2 * LOOK, |it| it.start(*id)).await
+        self.controllers.call(format!("the start of the controller on {host}"), 2 * LOOK, |port| port.start(*id)).await
     }
 
     pub(crate) async fn stop_controller(
         &self,
         SurveyedMachine { id, host, .. }: &SurveyedMachine,
     ) -> Result<(), Failure> {
-        self.controllers.call(format!("the stop of the controller on {host}"), 2 * LOOK, |it| it.stop(*id)).await
+        self.controllers.call(format!("the stop of the controller on {host}"), 2 * LOOK, |port| port.stop(*id)).await
     }
 
     pub(crate) async fn read_journal(&self, SurveyedMachine { id, host, .. }: &SurveyedMachine) -> String {
         self.controllers
-            .call(format!("the look at {host}"), LOOK, |it| it.read_journal(*id))
+            .call(format!("the look at {host}"), LOOK, |port| port.read_journal(*id))
             .await
-            .unwrap_or_else(|it| it.to_string())
+            .unwrap_or_else(|failure| failure.to_string())
     }
 
     /// Starts those that don't run, until all vote under one leader, or have handed their directories over. After the
@@ -48,35 +48,54 @@ impl Rollout<'_> {
         if first.is_quorum_complete() {
             return Ok(());
         }
+
         let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
-        let is_wanted = |it: &SurveyedMachine| if first.is_finalized() { has_log(it) } else { it.data_dir().is_some() };
-        let do_all_run = |now: &ControllerSurvey| {
-            now.leader().is_some() && now.machines.iter().all(|it| !is_wanted(it) || it.status().is_some())
+        let is_wanted = |machine: &SurveyedMachine| {
+            if first.is_finalized() { has_log(machine) } else { machine.data_dir().is_some() }
         };
-        let now = self.start_until(is_wanted, |it| do_all_run(it) || it.is_any_handed_over(), BEGIN_ANEW).await?;
+        let do_all_run = |now: &ControllerSurvey| {
+            now.leader().is_some()
+                && now.machines.iter().all(|machine| !is_wanted(machine) || machine.status().is_some())
+        };
+        let now = self
+            .start_until(
+                is_wanted,
+                |controllers| do_all_run(controllers) || controllers.is_any_handed_over(),
+                BEGIN_ANEW,
+            )
+            .await?;
         if now.is_any_handed_over() {
             return Ok(());
         }
-        for SurveyedMachine { id, .. } in now.machines.iter().filter(|it| has_log(it) && !now.is_voter(it.id)) {
+
+        for SurveyedMachine { id, .. } in
+            now.machines.iter().filter(|machine| has_log(machine) && !now.is_voter(machine.id))
+        {
             self.leader
-                .call(format!("the copy of the log to controller {id}"), BULK_WORK, |it| it.add_voter(*id))
+                .call(format!("the copy of the log to controller {id}"), BULK_WORK, |port| port.add_voter(*id))
                 .await?;
             self.console.print_event(&format!("controller {id} has the leader's log, and votes again"));
         }
-        self.start_until(is_wanted, |it| it.is_quorum_complete() || it.is_finalized(), BEGIN_ANEW).await.map(drop)
+        self.start_until(
+            is_wanted,
+            |controllers| controllers.is_quorum_complete() || controllers.is_finalized(),
+            BEGIN_ANEW,
+        )
+        .await
+        .map(drop)
     }
 
     /// Starts the stopped controllers whose machines answer, with the files that they have. The cluster may need them for
     /// a majority.
     pub(super) async fn start_reachable_controllers(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
         let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
-        let stopped = survey.select(|it| it.data_dir == DataDirState::Ours && it.status.is_none());
+        let stopped = survey.select(|state| state.data_dir == DataDirState::Ours && state.status.is_none());
         if stopped.is_empty() {
             return Ok(());
         }
         let is_enough = |now: &ControllerSurvey| {
-            let do_all_run = now.machines.iter().all(|it| !has_log(it) || it.status().is_some());
-            do_all_run && (now.leader().is_some() || !now.has_majority(|it| it == DataDirState::Ours))
+            let do_all_run = now.machines.iter().all(|machine| !has_log(machine) || machine.status().is_some());
+            do_all_run && (now.leader().is_some() || !now.has_majority(|dir| dir == DataDirState::Ours))
         };
         self.start_until(has_log, |now| is_enough(now) || now.is_any_handed_over(), BEGIN_ANEW).await?;
         for SurveyedMachine { id, host, .. } in stopped {
@@ -102,17 +121,25 @@ impl Rollout<'_> {
                 return Ok(survey);
             }
             let stopped: Vec<_> =
-                survey.machines.iter().filter(|it| should_start(it) && it.status().is_none()).collect();
-            let due: Vec<_> =
-                stopped.iter().filter(|it| !has_tried || it.state.as_ref().is_ok_and(|it| !it.has_failed)).collect();
+                survey.machines.iter().filter(|machine| should_start(machine) && machine.status().is_none()).collect();
+            let due: Vec<_> = stopped
+                .iter()
+                .filter(|machine| !has_tried || machine.state.as_ref().is_ok_and(|state| !state.has_failed))
+                .collect();
             if !stopped.is_empty() && due.is_empty() || Instant::now() > deadline {
                 let failure = self.explain_standstill(&survey, &stopped).await;
-                return Err(if survey.is_in_charge() { failure } else { failure.next(last_resort) });
+                if survey.is_in_charge() {
+                    return Err(failure);
+                }
+                return Err(failure.next(last_resort));
             }
-            if let Err(failure) = change_together(due.into_iter().map(|it| self.start_controller(it))).await {
+            if let Err(failure) = change_together(due.into_iter().map(|machine| self.start_controller(machine))).await {
                 // The operator may have started them already, in vain.
-                let failed: Vec<_> =
-                    stopped.iter().copied().filter(|it| it.state.as_ref().is_ok_and(|it| it.has_failed)).collect();
+                let failed: Vec<_> = stopped
+                    .iter()
+                    .copied()
+                    .filter(|machine| machine.state.as_ref().is_ok_and(|state| state.has_failed))
+                    .collect();
                 return Err(failure.whys(self.explain_stopped(&failed).await));
             }
             has_tried = true;
@@ -122,8 +149,8 @@ impl Rollout<'_> {
     }
 
     async fn explain_stopped(&self, stopped: &[&SurveyedMachine]) -> Vec<String> {
-        let explain = async |it: &&SurveyedMachine| {
-            format!("controller {} on {} does not run\n{}", it.id, it.host, self.read_journal(it).await)
+        let explain = async |machine: &&SurveyedMachine| {
+            format!("controller {} on {} does not run\n{}", machine.id, machine.host, self.read_journal(machine).await)
         };
         join_all(stopped.iter().map(explain)).await
     }
@@ -136,8 +163,11 @@ impl Rollout<'_> {
 }
 
 fn describe_unready_quorum(survey: &ControllerSurvey) -> Failure {
-    let quorum = survey.newest_status().and_then(|it| it.quorum.as_ref());
+    let reasons = match survey.newest_status().and_then(|status| status.quorum.as_ref()) {
+        Some(quorum) => quorum.describe_silent_members(),
+        None => vec!["none answers".to_owned()],
+    };
     Failure::failed("the controllers are not ready")
-        .whys(quorum.map_or_else(|| vec!["none answers".to_owned()], |it| it.describe_silent_members()))
-        .whys(survey.machines.iter().filter_map(|it| Some(it.state.as_ref().err()?.to_string())))
+        .whys(reasons)
+        .whys(survey.machines.iter().filter_map(|machine| Some(machine.state.as_ref().err()?.to_string())))
 }
