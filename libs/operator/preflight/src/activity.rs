@@ -36,16 +36,19 @@ pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster
     reasons.extend(
         check_part(CheckOccasion::Launch, &[FactSource::Registrations], &facts)
             .iter()
-            .map(|it| format!("{} {}", it.subject, it.sentence())),
+            .map(|finding| format!("{} {}", finding.subject, finding.sentence())),
     );
-    let time = nodes.epoch.map_or(TimestampMs(0), |epoch| TimestampMs(epoch.stat.mtime_ms));
+    let time = TimestampMs(nodes.epoch.map_or(0, |epoch| epoch.stat.mtime_ms));
     Ok(StoppedCluster { summary: seen, time, reasons, notes })
 }
 
 fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
     let role = nodes.controller.as_ref().map(|node| {
         let controller = ControllerZnode::decode(&node.data);
-        let id = controller.as_ref().map_or(NodeId::NONE, |controller| controller.id);
+        let id = match &controller {
+            Ok(controller) => controller.id,
+            Err(_) => NodeId::NONE,
+        };
         match controller {
             Ok(controller) if controller.is_kraft() => ControllerRoleHolder::KRaft(id),
             _ if node.stat.ephemeral_owner == 0 => ControllerRoleHolder::Orphaned(id),
@@ -94,11 +97,11 @@ async fn read(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
     let outcomes = session.multi_read(paths.iter().map(|path| ZkRead::Data((*path).to_owned())).collect()).await?;
     let mut found = Vec::new();
     for (path, outcome) in paths.iter().zip(outcomes) {
-        found.push(match outcome {
-            ReadOutcome::Data(node) => Some(node),
+        match outcome {
+            ReadOutcome::Data(node) => found.push(Some(node)),
             ReadOutcome::Failed(code) if code != ZkCode::NoNode => return Err(ZkError::definite(code, *path)),
-            ReadOutcome::Failed(_) | ReadOutcome::Children(_) => None,
-        });
+            ReadOutcome::Failed(_) | ReadOutcome::Children(_) => found.push(None),
+        }
     }
     let mut found = found.into_iter();
     let mut next = || found.next().flatten();

@@ -68,7 +68,8 @@ pub fn load_in_memory(file: &Path, source: &ZooKeeperSource) -> Result<ZooKeeper
             let nowhere = Properties::parse("zookeeper.connect=localhost:2181")?;
             let mut settings = ZkSettings::from_properties(&nowhere, &|_| Ok(String::new()))?;
             let secret = backup.origin.password_encoder_secret.as_str();
-            settings.password_encoder = (!secret.is_empty()).then(|| PasswordEncoderSettings::new(secret));
+            settings.password_encoder =
+                if secret.is_empty() { None } else { Some(PasswordEncoderSettings::new(secret)) };
             settings
         }
     };

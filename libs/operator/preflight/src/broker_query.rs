@@ -39,9 +39,11 @@ fn list_endpoints(facts: &ClusterFacts, id: NodeId) -> Vec<ListenerEndpoint> {
     if let Some(chosen) = facts.controllers.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name)) {
         return resolve_endpoint(chosen).into_iter().collect();
     }
-    let between_brokers = facts.brokers.settings.get(&id).map(|it| it.inter_broker_listener());
+    let between_brokers = facts.brokers.settings.get(&id).map(|settings| settings.inter_broker_listener());
     let mut listeners = Vec::from_iter(&broker.endpoints);
-    listeners.retain(|(_, it)| !facts.brokers.unreachable.iter().any(|(_, address, _)| *address == it.to_string()));
+    listeners.retain(|(_, endpoint)| {
+        !facts.brokers.unreachable.iter().any(|(_, address, _)| *address == endpoint.to_string())
+    });
     listeners.sort_by_key(|(name, _)| Some(*name) != between_brokers.as_ref());
-    listeners.into_iter().filter_map(|(_, it)| resolve_endpoint(it).ok()).collect()
+    listeners.into_iter().filter_map(|(_, endpoint)| resolve_endpoint(endpoint).ok()).collect()
 }

@@ -36,26 +36,39 @@ fn name_brokers(ids: &BTreeSet<NodeId>) -> String {
 
 /// The lines of a diff. Brokers that are alike share one, in which a line that is not for all names its brokers.
 pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
+    let mut lines = describe_broker_changes(machines);
+    lines.extend(describe_controller_changes(file, machines));
+    lines.push(String::new());
+    lines
+}
+
+fn describe_broker_changes(machines: &[MachineFacts]) -> Vec<String> {
     let mut kinds = Vec::<Vec<&MachineFacts>>::new();
-    for machine in machines.iter().filter(|it| it.broker.is_some() && !it.changes.is_empty()) {
+    for machine in machines.iter().filter(|machine| machine.broker.is_some() && !machine.changes.is_empty()) {
         match kinds.iter_mut().find(|kind| are_alike(kind[0], machine)) {
             Some(kind) => kind.push(machine),
             None => kinds.push(vec![machine]),
         }
     }
+
     let mut lines = Vec::new();
     for kind in kinds {
-        let all = BTreeSet::from_iter(kind.iter().filter_map(|it| it.broker));
+        let all = BTreeSet::from_iter(kind.iter().filter_map(|machine| machine.broker));
         lines.push(format!("what will change for {}:", name_brokers(&all)));
         for (line, ids) in merge_changes(&kind) {
-            lines.push(if ids == all {
-                format!("  {line}")
+            if ids == all {
+                lines.push(format!("  {line}"));
             } else {
-                format!("  {line}   (only {})", name_brokers(&ids))
-            });
+                lines.push(format!("  {line}   (only {})", name_brokers(&ids)));
+            }
         }
         lines.push(String::new());
     }
+    lines
+}
+
+fn describe_controller_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
+    let mut lines = Vec::new();
     let controllers = &file.controllers;
     if let Some(section) = &file.statefulset {
         let name = section.name_controllers();
@@ -66,8 +79,9 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
             "  {count} pods of {}, as in controller-pod.yaml, each with a volume of {}",
             section.image, section.storage
         ));
-        return [lines, vec![String::new()]].concat();
+        return lines;
     }
+
     lines.push(format!("what will change for the controllers on {}:", controllers.hosts.join(", ")));
     lines.push(format!(
         "  new {} and {}/ID, for the user {}",
@@ -79,10 +93,10 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
     if !controllers.add_options.is_empty() {
         lines.push(format!("  Kafka's controllers get the options {}", controllers.add_options.join(" ")));
     }
-    for machine in machines.iter().filter(|it| it.broker.is_none()) {
-        lines.extend(machine.changes.iter().map(|it| format!("  on {}: {it}", machine.host)));
+    for machine in machines.iter().filter(|machine| machine.broker.is_none()) {
+        lines.extend(machine.changes.iter().map(|change| format!("  on {}: {change}", machine.host)));
     }
-    lines.extend([format!("  new {}, until the end", controllers.program), String::new()]);
+    lines.push(format!("  new {}, until the end", controllers.program));
     lines
 }
 

@@ -149,8 +149,8 @@ const WRITTEN_BY_INIT: [Code; 7] = [
 /// findings, and the codes of those.
 fn defer_file_findings(findings: Vec<Finding>, has_file: bool) -> (Vec<Finding>, BTreeSet<&'static str>) {
     let (kept, deferred): (_, Vec<_>) =
-        findings.into_iter().partition(|it| has_file || !WRITTEN_BY_INIT.contains(&it.code));
-    (kept, deferred.iter().map(|it| it.code.name()).collect())
+        findings.into_iter().partition(|finding| has_file || !WRITTEN_BY_INIT.contains(&finding.code));
+    (kept, deferred.iter().map(|finding| finding.code.name()).collect())
 }
 
 /// What was looked at, and what was found.

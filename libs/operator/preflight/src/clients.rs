@@ -44,8 +44,9 @@ async fn ask_for_groups(
     let listed = list_groups(&mut broker).await?;
     let listed =
         listed.map_err(|code| ChannelError::transient(format!("it answers ListGroups with the error {code}")))?;
-    let with_members =
-        Vec::from_iter(listed.iter().filter(|it| it.has_members).take(DESCRIBED_MAX).map(|it| it.name.clone()));
+    let with_members = Vec::from_iter(
+        listed.iter().filter(|group| group.has_members).take(DESCRIBED_MAX).map(|group| group.name.clone()),
+    );
     let mut members = BTreeMap::from_iter(describe_groups(&mut broker, &with_members).await?);
     let mut groups = CoordinatedGroups::new();
     for group in listed {
@@ -59,8 +60,8 @@ async fn ask_for_groups(
 pub fn format_inventory(inventory: &ClientInventory) -> Vec<String> {
     let mut lines = vec!["clients that the brokers have seen since their starts:".to_owned()];
     let shown = Vec::from_iter(inventory.software.iter().take(SOFTWARE_SHOWN_MAX));
-    let listener_width = shown.iter().map(|it| it.software.listener.len()).max().unwrap_or_default();
-    let name_width = shown.iter().map(|it| it.software.describe().len()).max().unwrap_or_default();
+    let listener_width = shown.iter().map(|entry| entry.software.listener.len()).max().unwrap_or_default();
+    let name_width = shown.iter().map(|entry| entry.software.describe().len()).max().unwrap_or_default();
     for entry in &shown {
         let connections = match usize::try_from(entry.connections).unwrap_or(usize::MAX) {
             0 => "none connected".to_owned(),
@@ -74,6 +75,7 @@ pub fn format_inventory(inventory: &ClientInventory) -> Vec<String> {
         lines
             .push(format!("  and {} more kinds of software: the plan has all", inventory.software.len() - shown.len()));
     }
+
     for group in inventory.groups.iter().take(GROUPS_SHOWN_MAX) {
         let members = match group.members {
             Some(count) => {
@@ -89,6 +91,7 @@ pub fn format_inventory(inventory: &ClientInventory) -> Vec<String> {
             inventory.groups.len() - GROUPS_SHOWN_MAX
         ));
     }
+
     if inventory.empty_groups > 0 {
         lines.push(format!("  {} without members", counted(inventory.empty_groups, "group")));
     }

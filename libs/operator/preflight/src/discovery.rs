@@ -110,6 +110,7 @@ pub async fn write_setup(
             .next("use one folder for each cluster")
             .next("to write that file again, delete it, but keep the folder secrets: controllers may run with its keys and passwords"));
     }
+
     folder.begin_record();
     let pods = match request.statefulset.take() {
         Some((name, image)) => Some(FoundStatefulSet::read(&name, image, folder).await?),
@@ -122,6 +123,7 @@ pub async fn write_setup(
         // The image will show the true folder.
         request.kafka = "/".to_owned();
     }
+
     let host = request.broker;
     let release = request.kafka;
     let identity = if pods.is_some() { BrokerIdentity::OnlyTenant } else { BrokerIdentity::LockHolder };
@@ -135,6 +137,7 @@ pub async fn write_setup(
     {
         return rebuild_folder(&saved, folder, confirm_machines).await;
     }
+
     let zookeeper = machine.config.get("zookeeper.connect").ok_or_else(|| {
         Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
             .next("name a broker that runs on ZooKeeper")
@@ -143,8 +146,10 @@ pub async fn write_setup(
         (None, None) => replace_loopback(zookeeper, host.rsplit('@').next().unwrap_or(&host)),
         _ => None,
     };
+
     let jaas = machine.read_jaas().await?;
     let mut draft = ControllerDraft::of(&machine.config, &jaas);
+
     let mut file = MigrationFile {
         cluster: String::new(),
         zookeeper: request.zookeeper.or(beside_broker.clone()).unwrap_or_else(|| zookeeper.to_owned()),
@@ -163,9 +168,8 @@ pub async fn write_setup(
             service: if pods.is_some() { None } else { machine.find_service().await? },
             user: machine.user().map(str::to_owned),
             directory: BROKER_DIRECTORY.to_owned(),
-            java: request.java.map(|it| it.trim_end_matches('/').to_owned()),
+            java: request.java.map(|folder| folder.trim_end_matches('/').to_owned()),
             release: release.trim_end_matches('/').to_owned(),
-
             migration_mode: request.migration_mode,
             inter_broker_listener: draft.inter_broker_listener(),
             listeners: draft.listeners.iter().map(|(name, protocol)| (name.clone(), protocol.to_string())).collect(),
@@ -175,6 +179,7 @@ pub async fn write_setup(
         statefulset: None,
         settings: BTreeMap::new(),
     };
+
     let target = match &pods {
         Some(pods) => Some(pods.complete(&mut file, folder).await?),
         None => {
@@ -192,6 +197,7 @@ pub async fn write_setup(
     file.validate().map_err(|why| {
         Failure::usage(format!("no {FILE_NAME} can be written from these flags")).because(&why).next("correct them")
     })?;
+
     copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
     match target {
         None => draft.notes.push(format!("{host} has no release of Kafka 3.9 or 4 in {release} yet")),
@@ -205,6 +211,7 @@ pub async fn write_setup(
     first.add_own_users(&earlier, generate_digits)?;
     let missing = save(&first, &mut file, folder)?;
     let mut zookeeper = open_zookeeper(&file, &missing, folder)?;
+
     if beside_broker.is_some() {
         file.zookeeper = list_members(&zookeeper).await.map_err(|failure| {
             failure
@@ -218,6 +225,7 @@ pub async fn write_setup(
         zookeeper = open_zookeeper(&file, &missing, folder)?;
     }
     draft.notes.extend(zookeeper.settings.notes.iter().map(ToString::to_string));
+
     match read_dynamic_configs(&zookeeper)
         .await?
         .iter()
@@ -228,16 +236,18 @@ pub async fn write_setup(
         )),
         None => copy_authorities(&machine, &mut draft, folder, |name| !is_for_zookeeper(name)).await?,
     }
+
     let ZooKeeperCluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, request.migration_mode);
     draft.add_own_users(&folder.read_secret_lines()?, generate_digits)?;
-    if let Some(release) = facts.brokers.old_release().filter(|it| it.is_migratable_with_agent()) {
+    if let Some(release) = facts.brokers.old_release().filter(|release| release.is_migratable_with_agent()) {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
             "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it \
              changes, and the way without it"
         ));
     }
+
     file.cluster = summary.cluster_id;
     let asked = facts.brokers.settings.len();
     let running = facts.brokers.running.len();
@@ -251,6 +261,7 @@ pub async fn write_setup(
         draft.notes.extend(find_installations(&mut file).await);
         draft.notes.extend(choose_listen_host(&mut file).await);
     }
+
     avoid_brokers(&mut file.controllers, &facts, &host);
     let missing = save(&draft, &mut file, folder)?;
     folder.create(&file.text())?;
@@ -270,9 +281,10 @@ async fn leave_out_closed_listeners(
     brokers: &mut BrokersSection,
 ) -> Result<Vec<String>, Failure> {
     let mut notes = Vec::new();
-    let names = Vec::from_iter(brokers.listeners.keys().filter(|it| **it != brokers.inter_broker_listener).cloned());
+    let names =
+        Vec::from_iter(brokers.listeners.keys().filter(|name| **name != brokers.inter_broker_listener).cloned());
     for name in names {
-        let endpoints = facts.zookeeper.registrations.values().filter_map(|it| it.endpoints.get(&name));
+        let endpoints = facts.zookeeper.registrations.values().filter_map(|broker| broker.endpoints.get(&name));
         let addresses = Vec::from_iter(endpoints.map(ToString::to_string));
         if !addresses.is_empty() && pods.find_closed_ports(&addresses).await?.len() == addresses.len() {
             brokers.listeners.remove(&name);
@@ -302,12 +314,13 @@ async fn find_broker(file: &MigrationFile, id: i32, host: &str) -> Option<Broker
     for config in [Some(file.brokers.config.as_str()), None] {
         let reading =
             BrokerMachine::read(RemoteMachine::new(&file.reach, host).ok()?, BrokerIdentity::LockHolder, config);
-        if let Ok(machine) = reading.await
-            && machine.user().is_some()
-            && config.is_none_or(|path| path == machine.config_path)
-            && machine.config.id().is_none_or(|it| it.0 == id)
-            && machine.read_cluster_id().await.is_some_and(|it| it == file.cluster)
-        {
+        let Ok(machine) = reading.await else { continue };
+        let has_file = config.is_none_or(|path| path == machine.config_path);
+        let has_id = machine.config.id().is_none_or(|own_id| own_id.0 == id);
+        if machine.user().is_none() || !has_file || !has_id {
+            continue;
+        }
+        if machine.read_cluster_id().await.is_some_and(|cluster| cluster == file.cluster) {
             return Some(machine);
         }
     }
@@ -322,40 +335,50 @@ async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
         Some((*id, machine.find_service().await.ok()?, machine.user()?.to_owned(), machine.config_path))
     };
     let found: Vec<_> = stream::iter(&file.brokers.hosts).map(read).buffered(PARALLEL_MACHINES_MAX).collect().await;
+
     let brokers = &mut file.brokers;
     for (id, service, user, config) in found.into_iter().flatten() {
         if *brokers.user.get_or_insert_with(|| user.clone()) != user {
             brokers.users.insert(id, user);
         }
-        brokers.configs.extend((config != brokers.config).then_some((id, config)));
-        brokers.services.extend((service != brokers.service).then(|| (id, service.unwrap_or_default())));
+        if config != brokers.config {
+            brokers.configs.insert(id, config);
+        }
+        if service != brokers.service {
+            brokers.services.insert(id, service.unwrap_or_default());
+        }
     }
+
     let (served, others): (Vec<_>, Vec<_>) =
         brokers.hosts.keys().copied().partition(|id| brokers.service_of(NodeId(*id)).is_some());
-    let mut notes = Vec::from_iter((!others.is_empty()).then(|| {
-        format!(
+    let mut notes = Vec::new();
+    if !others.is_empty() {
+        notes.push(format!(
             "no systemd service was found for {} ({}): add commands to {FILE_NAME}, as in docs/guides/machines.md",
             counted(others.len(), "broker"),
             diagnostics::ids(others.iter().copied())
-        )
-    }));
+        ));
+    }
     if let Some(id) = served.first()
         && let Ok(host) = BrokerHost::read(file, NodeId(*id)).await
     {
-        notes.push(match host.java() {
-            Ok(java) if java.is_the_brokers => {
-                format!("on {} the new release will use the broker's Java {}", host.host(), java.version)
-            }
-            Ok(java) => format!(
-                "on {} the new release will use Java {} in {}; the old one keeps its own",
-                host.host(),
-                java.version,
-                java.home
-            ),
-            Err(failure) => format!("on {} {failure}", host.host()),
-        });
+        notes.push(describe_java(&host));
     }
     notes
+}
+
+fn describe_java(host: &BrokerHost<'_>) -> String {
+    let name = host.host();
+    match host.java() {
+        Ok(java) if java.is_the_brokers => {
+            format!("on {name} the new release will use the broker's Java {}", java.version)
+        }
+        Ok(java) => format!(
+            "on {name} the new release will use Java {} in {}; the old one keeps its own",
+            java.version, java.home
+        ),
+        Err(failure) => format!("on {name} {failure}"),
+    }
 }
 
 async fn rebuild_folder(
@@ -407,7 +430,9 @@ fn save(
 ) -> Result<BTreeMap<String, String>, Failure> {
     file.set_settings(draft.settings.public());
     folder.add_secret_lines(draft.settings.secret())?;
-    draft.files.iter().try_for_each(|(name, content)| folder.write_secret(name, &content.text()))?;
+    for (name, content) in &draft.files {
+        folder.write_secret(name, &content.text())?;
+    }
     folder.complete_secrets(file)
 }
 
@@ -456,7 +481,10 @@ fn avoid_brokers(controllers: &mut ControllersSection, facts: &ClusterFacts, rea
     {
         controllers.first_id += 1000;
     }
-    let hosts = registrations.values().flat_map(|broker| broker.endpoints.values()).filter_map(|it| it.host.as_deref());
+    let hosts = registrations
+        .values()
+        .flat_map(|broker| broker.endpoints.values())
+        .filter_map(|endpoint| endpoint.host.as_deref());
     let hosts: BTreeSet<_> = hosts.chain([read_host]).collect();
     if controllers.hosts.iter().any(|host| hosts.contains(host.as_str())) {
         controllers.first_port = FIRST_PORT_BESIDE_BROKER;

@@ -22,7 +22,7 @@ fn join(servers: impl Iterator<Item = ServerAddress>, chroot: &str) -> String {
 /// The same servers as other machines reach them; `None` if they need no other names. `host` is the broker's machine.
 pub(crate) fn replace_loopback(connect: &str, host: &str) -> Option<String> {
     let connect: ConnectString = connect.parse().ok()?;
-    if is_loopback_address(host) || !connect.servers().iter().any(|it| is_loopback_address(&it.host)) {
+    if is_loopback_address(host) || !connect.servers().iter().any(|server| is_loopback_address(&server.host)) {
         return None;
     }
     let rename = |server: &ServerAddress| match is_loopback_address(&server.host) {
@@ -42,11 +42,15 @@ fn parse_members(text: &str, known: &ServerAddress) -> Vec<ServerAddress> {
             Some(rest) => rest.split(']').next(),
             None => peer.split(':').next(),
         };
-        let host = host.filter(|it| !is_loopback_address(it) && !["0.0.0.0", "::"].contains(it)).unwrap_or(&known.host);
+        let host =
+            host.filter(|host| !is_loopback_address(host) && !["0.0.0.0", "::"].contains(host)).unwrap_or(&known.host);
         members.push((host, client.rsplit(':').next().and_then(|port| port.parse::<u16>().ok())));
     }
     let has_ports = members.iter().any(|(_, port)| *port == Some(known.port));
-    let choose_port = |port: Option<u16>| port.filter(|_| has_ports).unwrap_or(known.port);
+    let choose_port = |listed: Option<u16>| match listed {
+        Some(port) if has_ports => port,
+        _ => known.port,
+    };
     members.into_iter().map(|(host, port)| ServerAddress { host: host.to_owned(), port: choose_port(port) }).collect()
 }
 

@@ -114,7 +114,9 @@ pub(crate) async fn gather_from_brokers(
     let chosen = controllers.inter_broker_listener.as_deref();
     let asked =
         registrations.iter().map(async |(id, broker)| (*id, ask_for_settings(*id, broker, chosen, security).await));
-    join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
+    for (id, answer) in join_all(asked).await {
+        facts.brokers.add_answer(id, answer);
+    }
     facts.gathered.insert(FactSource::Settings);
     Ok(ZooKeeperCluster { summary, facts })
 }
@@ -175,7 +177,8 @@ fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFact
     let mut options = ZkStoreOptions::new(quorum, [].into());
     // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth
     // knowing.
-    options.derives_topic_ids = facts.brokers.protocols.values().any(|it| *it < ProtocolVersion::OLDEST_SUPPORTED);
+    options.derives_topic_ids =
+        facts.brokers.protocols.values().any(|protocol| *protocol < ProtocolVersion::OLDEST_SUPPORTED);
     options.metadata_version = facts.controllers.metadata_version;
     options.check_topic_config = check_topic_config;
     options.delete_topics = zookeeper.settings.delete_topics;
@@ -223,9 +226,12 @@ async fn read_replicas(
     let session = zookeeper.connector.connect().await?;
     for topic in topics {
         if let Some(znode) =
-            session.get_data(&path::topic(topic)).await.ok().and_then(|it| TopicZnode::decode(&it.data).ok())
+            session.get_data(&path::topic(topic)).await.ok().and_then(|node| TopicZnode::decode(&node.data).ok())
         {
-            replicas.insert(topic.clone(), znode.partitions.into_values().flat_map(|it| it.replicas).collect());
+            replicas.insert(
+                topic.clone(),
+                znode.partitions.into_values().flat_map(|partition| partition.replicas).collect(),
+            );
         }
     }
     if let Err(error) = session.close().await {
@@ -263,23 +269,24 @@ async fn load_image_once(
     facts: &ClusterFacts,
 ) -> Result<(Option<MetadataImage>, Vec<ImportProblem>), Failure> {
     let mut records = Vec::new();
-    Ok(match store.load(&mut records).await {
+    if let Err(error) = store.load(&mut records).await {
         // Nothing can be loaded without the position in `/migration`, and there is a finding on that already.
-        Err(_) if matches!(facts.zookeeper.traces.marker, MarkerState::Unreadable(_)) => (None, Vec::new()),
-        Ok(_) => {
-            let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            for record in &records {
-                delta.replay(&record.record).map_err(|error| {
-                    Failure::damaged("the metadata in ZooKeeper contradicts itself").because(&error)
-                })?;
-            }
-            (Some(delta.apply(Position::START, TimestampMs(0))), Vec::new())
+        if matches!(facts.zookeeper.traces.marker, MarkerState::Unreadable(_)) {
+            return Ok((None, Vec::new()));
         }
-        Err(error) => match error.source().and_then(|source| source.downcast_ref::<ImportError>()) {
-            Some(unreadable) => (None, unreadable.problems.clone()),
-            None => return Err(explain_read_error(error)),
-        },
-    })
+        return match error.source().and_then(|source| source.downcast_ref::<ImportError>()) {
+            Some(unreadable) => Ok((None, unreadable.problems.clone())),
+            None => Err(explain_read_error(error)),
+        };
+    }
+
+    let mut delta = MetadataDelta::new(&MetadataImage::empty());
+    for record in &records {
+        delta
+            .replay(&record.record)
+            .map_err(|error| Failure::damaged("the metadata in ZooKeeper contradicts itself").because(&error))?;
+    }
+    Ok((Some(delta.apply(Position::START, TimestampMs(0))), Vec::new()))
 }
 
 /// The other users of this ZooKeeper: znodes that are not Kafka's, and groups of consumers before 0.9.
@@ -343,7 +350,9 @@ async fn find_unreachable(
     security: &ChannelSecurity,
 ) -> Vec<(NodeId, String, String)> {
     let mut trying = JoinSet::new();
-    for (id, listener) in brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |it| (*id, it))) {
+    for (id, listener) in
+        brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |listener| (*id, listener)))
+    {
         let address = listener.to_string();
         let network = security.network();
         let host = listener.host.clone().unwrap_or_default();

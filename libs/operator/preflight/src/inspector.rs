@@ -54,6 +54,7 @@ impl ClusterInspector for SetupInspector<'_> {
         let facts = CheckRequest::of_setup(self.setup).await?.gather().await?.1.facts;
         let brokers = &facts.brokers;
         let found = check(CheckOccasion::Report, &facts);
+
         let mut health = ZooKeeperHealth::default();
         if facts.image.is_none() {
             health.obstacles.push(HealthObstacle::MetadataUnreadable);
@@ -71,7 +72,8 @@ impl ClusterInspector for SetupInspector<'_> {
                 health.too_few_replicas.push(finding);
             }
         }
-        for id in facts.image.iter().flat_map(|it| it.topics().tally().brokers()) {
+
+        for id in facts.image.iter().flat_map(|image| image.topics().tally().brokers()) {
             health.brokers.insert(id, BrokerHealth::Absent);
         }
         let lagging = facts.image.as_ref().map(list_lagging_brokers).unwrap_or_default();

@@ -28,7 +28,7 @@ pub(crate) fn check_log_directories(logs: &[BrokerLogs], image: &MetadataImage, 
         without_topic_id: judged
             .without_topic_id
             .iter()
-            .map(|it| it.dir.join(&it.replica).display().to_string())
+            .map(|missing| missing.dir.join(&missing.replica).display().to_string())
             .collect(),
         strays: judged.stray_brokers.into_iter().zip(judged.strays).collect(),
         lost_topics: judged.lost_topics,

@@ -37,7 +37,9 @@ pub(crate) async fn add_machines(
         machines.push(machine);
         if let Some((file, dirs)) = found {
             facts.brokers.files.push(file);
-            logs.extend(Some(dirs).filter(|it| !it.dirs.is_empty()));
+            if !dirs.dirs.is_empty() {
+                logs.push(dirs);
+            }
         }
     }
     if let Some(image) = &facts.image {
@@ -60,22 +62,27 @@ pub(crate) async fn inspect_machines(
         None => host.listen(&program).await,
     };
     let listeners: Vec<Result<_, Failure>> = join_all(hosts.iter().map(listen)).await;
-    let listening = || hosts.iter().zip(&listeners).filter(|(_, it)| it.is_ok()).map(|(host, _)| host);
+    let listening = || hosts.iter().zip(&listeners).filter(|(_, listener)| listener.is_ok()).map(|(host, _)| host);
     let addresses = |names: &[&str]| -> Vec<_> {
         listening().flat_map(|host| names.iter().map(|name| setup.file.advertised_address(name, host.id))).collect()
     };
+
     let own = setup.file.controllers.listener.as_str();
     let is_for_brokers = |name: &&str| {
-        *name == setup.file.brokers.inter_broker_listener
-            || facts.brokers.settings.values().any(|it| it.listeners_for_controller().any(|it| it == *name))
+        let mut for_controller =
+            facts.brokers.settings.values().flat_map(|settings| settings.listeners_for_controller());
+        *name == setup.file.brokers.inter_broker_listener || for_controller.any(|listener| listener == *name)
     };
     let relays = setup.file.relays().map(|(name, _)| name.as_str()).filter(is_for_brokers);
-    let for_brokers = addresses(&[own].into_iter().chain(relays).collect::<Vec<_>>());
+    let mut names_for_brokers = vec![own];
+    names_for_brokers.extend(relays);
+    let for_brokers = addresses(&names_for_brokers);
+
     let relayed = facts
         .zookeeper
         .registrations
         .values()
-        .flat_map(|it| &it.endpoints)
+        .flat_map(|broker| &broker.endpoints)
         .filter(|(name, _)| setup.file.brokers.listeners.contains_key(*name));
     let mut for_controllers = addresses(&[QUORUM, own]);
     for_controllers.extend(relayed.map(|(_, listener)| listener.to_string()));
@@ -120,15 +127,21 @@ impl BrokerInspection<'_> {
                 return (MachineFacts::new(host, Some(id)).with(describe_failure(&failure)), None);
             }
         };
-        let old_release = self.facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
+
+        let old_release = self.facts.brokers.old_release().filter(|release| release.is_migratable_with_agent());
         let host = host.with_agent(old_release.is_some());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
-        let new = self.controller.map(|it| convert_settings(id, host.config(), &dynamic, it, old_release));
-        let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
-        if let Some(Ok(new)) = new.as_ref().filter(|_| self.setup.file.brokers.migration_mode) {
+        let new =
+            self.controller.map(|controller| convert_settings(id, host.config(), &dynamic, controller, old_release));
+        let (mut machine, mut dirs) =
+            host.inspect(new.as_ref().and_then(|new| new.as_ref().ok()), self.addresses).await;
+        if self.setup.file.brokers.migration_mode
+            && let Some(Ok(new)) = &new
+        {
             let added = select_migration_settings(id, host.config().written(), new);
             machine.changes.splice(..0, describe_first_restart(&host, &added));
         }
+
         machine.faults.extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
         if self.setup.file.brokers.migration_mode {
             machine.faults.push(host.inspect_configuration_management().await);
@@ -143,7 +156,10 @@ impl BrokerInspection<'_> {
         let listener = &self.setup.file.brokers.inter_broker_listener;
         machine.faults.extend(find_changed_settings(id, host.config(), listener, self.facts, self.security).await);
         // The machine's own findings name a leftover log, with its remedy.
-        dirs.iter_mut().for_each(|dir| dir.has_metadata_log = false);
+
+        for dir in &mut dirs {
+            dir.has_metadata_log = false;
+        }
         // ZooKeeper may have generated the id.
         let config = host.config().clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
         (machine, Some((BrokerFile { name: host.config_location(), config }, BrokerLogs { id, dirs })))

@@ -110,6 +110,7 @@ impl CheckedBrokers {
                 "{path} holds a metadata log (__cluster_metadata-0), which an earlier migration left: move it away, unless you have a topic of that name"
             ));
         }
+
         let default_properties =
             MetaProperties { node_id: broker, cluster_id: cluster_id.to_owned(), directory_id: None };
         let (version, properties) = match &dir.properties {
@@ -123,6 +124,7 @@ impl CheckedBrokers {
                 return;
             }
         };
+
         if properties.node_id != broker {
             self.problems.push(format!(
                 "{path} belongs to broker {}, not to broker {broker}: name only what is on this machine, and export on each",
@@ -138,6 +140,7 @@ impl CheckedBrokers {
                 path::CLUSTER_ID
             ));
         }
+
         let directory_id = properties.directory_id.unwrap_or_else(|| derived_id(cluster_id, broker, &path.to_string()));
         if let Some(other) = ids.insert(directory_id, dir.path.clone()) {
             self.problems.push(format!(
@@ -157,20 +160,28 @@ impl CheckedBrokers {
         for marked in &dir.marked {
             self.notes.push(format!("{path}/{marked} is not an active replica: Kafka decides what happens to it"));
         }
+        self.check_replicas(logs, dir, directory_id, image);
+    }
+
+    fn check_replicas(&mut self, logs: &BrokerLogs, dir: &BrokerDir, directory_id: DirectoryId, image: &MetadataImage) {
+        let path = dir.path.display();
+        let broker = logs.id;
         for replica in &dir.replicas {
             let name = replica.name();
-            let found = image.topics().id(&replica.topic).and_then(|topic_id| {
-                let partition = image.topics().partition(topic_id, replica.partition)?;
-                partition.replicas.contains(&broker).then_some(topic_id)
-            });
             let known = image.topics().id(&replica.topic);
-            if let (Some(in_log), Some(in_metadata)) = (replica.topic_id, known)
+            if let Some(in_log) = replica.topic_id
+                && let Some(in_metadata) = known
                 && in_log != in_metadata
             {
                 self.check_other_id(logs, replica, &format!("{path}/{name}"), (in_log, in_metadata), image);
                 continue;
             }
-            let Some(topic_id) = found else {
+
+            let is_assigned = |topic_id: &TopicId| {
+                let partition = image.topics().partition(*topic_id, replica.partition);
+                partition.is_some_and(|partition| partition.replicas.contains(&broker))
+            };
+            let Some(topic_id) = known.filter(is_assigned) else {
                 self.strays.push(format!("{path}/{name}"));
                 self.stray_brokers.push(broker);
                 if known.is_none() {
@@ -178,6 +189,7 @@ impl CheckedBrokers {
                 }
                 continue;
             };
+
             if replica.topic_id.is_none() {
                 let dir = dir.path.clone();
                 self.without_topic_id.push(TopicIdToWrite { dir, replica: name.clone(), topic_id });

@@ -51,9 +51,9 @@ async fn list_on_machines(setup: &MigrationSetup, facts: &ClusterFacts) -> Resul
     let seen = facts
         .machines
         .iter()
-        .filter_map(|it| it.broker)
-        .filter(|id| facts.brokers.files.iter().any(|it| it.config.id() == Some(*id)));
+        .filter_map(|machine| machine.broker)
+        .filter(|id| facts.brokers.files.iter().any(|file| file.config.id() == Some(*id)));
     let mut logs: Vec<BrokerLogs> = stream::iter(seen.map(list)).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
-    logs.retain(|it| !it.dirs.is_empty());
+    logs.retain(|broker| !broker.dirs.is_empty());
     Ok(logs)
 }

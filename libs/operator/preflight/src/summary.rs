@@ -30,24 +30,26 @@ impl CheckSummary {
         let mut groups = group_findings(findings);
         let seen = &cluster.summary;
         let facts = &cluster.facts;
-        let blocker_codes =
-            Vec::from_iter(findings.iter().filter(|it| it.severity == Severity::Blocker).map(Finding::format_code));
+        let blocker_codes = Vec::from_iter(
+            findings.iter().filter(|finding| finding.severity == Severity::Blocker).map(Finding::format_code),
+        );
         let blockers = blocker_codes.len();
         let partitions =
             facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
+        let result = match mention_unasked_brokers(&facts.brokers) {
+            Some(unasked) if blockers == 0 => format!("not finished: {unasked}"),
+            Some(unasked) => format!("{}; {unasked}", summarize_by_severity(&groups)),
+            None => summarize_by_severity(&groups),
+        };
         let summary = format!(
-            "cluster {} at {}, {}, {}{}; {}",
+            "cluster {} at {}, {}, {}{}; {result}",
             seen.cluster_id,
             seen.connect_string,
             counted(facts.brokers.running.len(), "broker"),
             counted(seen.topics, "topic"),
             partitions.unwrap_or_default(),
-            match mention_unasked_brokers(&facts.brokers) {
-                Some(unasked) if blockers == 0 => format!("not finished: {unasked}"),
-                Some(unasked) => format!("{}; {unasked}", summarize_by_severity(&groups)),
-                None => summarize_by_severity(&groups),
-            }
         );
+
         let notes = groups.extract_if(.., |group| group.code.severity() == Severity::Note).count();
         let mut lines = format_finding_groups(&groups);
         if !deferred.is_empty() {
@@ -76,16 +78,20 @@ impl CheckSummary {
 
 /// Writes the files that the remedies name, and returns a line for each that could not be written.
 pub fn save_remedies(findings: &[Finding]) -> Vec<String> {
-    let files = BTreeMap::from_iter(findings.iter().flat_map(|it| &it.files).map(|it| (&it.path, &it.text)));
+    let files =
+        BTreeMap::from_iter(findings.iter().flat_map(|finding| &finding.files).map(|file| (&file.path, &file.text)));
     let save = |path, text: &str| MigrationFolder::open_current()?.write_nested(path, text.as_bytes());
     files.into_iter().filter_map(|(path, text)| Some(format!("WARNING: {}", save(path, text).err()?))).collect()
 }
 
 /// What the summary has to add if it does not hold for all brokers.
 fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. }: &BrokerFacts) -> Option<String> {
+    if not_asked.is_empty() {
+        return None;
+    }
     let unasked = not_asked.len();
     let all = counted(running.len(), "broker");
-    (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
+    Some(format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
 }
 
 /// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
@@ -99,15 +105,15 @@ pub fn summarize_by_severity(groups: &[FindingGroup<'_>]) -> String {
 
 /// The text of each group, but for at most [`SHOWN_MAX`] of each code.
 fn format_finding_groups(groups: &[FindingGroup<'_>]) -> Vec<String> {
-    let of_code = groups.chunk_by(|one, next| one.code == next.code);
-    let lines_of = |group: &FindingGroup<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
-    let lines = of_code.flat_map(|groups| {
-        let more = groups.len().saturating_sub(SHOWN_MAX);
-        let more = groups
-            .first()
-            .filter(|_| more > 0)
-            .map(|group| format!("and {more} more causes of {}: the plan has all", group.code.name()));
-        groups.iter().take(SHOWN_MAX).flat_map(lines_of).chain(more)
-    });
-    lines.collect()
+    let mut lines = Vec::new();
+    for of_code in groups.chunk_by(|one, next| one.code == next.code) {
+        for group in of_code.iter().take(SHOWN_MAX) {
+            lines.extend(group.text().lines().map(str::to_owned));
+        }
+        if let Some(first_left_out) = of_code.get(SHOWN_MAX) {
+            let more = of_code.len() - SHOWN_MAX;
+            lines.push(format!("and {more} more causes of {}: the plan has all", first_left_out.code.name()));
+        }
+    }
+    lines
 }

@@ -84,6 +84,7 @@ impl ZooKeeperSource {
         if let Some(connect) = &self.connect {
             properties.set("zookeeper.connect", connect);
         }
+
         // If a file of credentials can't be read, report that, not the errors that follow from it.
         let unreadable = RefCell::new(None);
         let read_credentials = |file: &Path| {
@@ -138,16 +139,21 @@ impl ZooKeeperSource {
 
     /// A ZooKeeper with TLS is reached directly, because its certificate does not name the loopback interface.
     fn connect(&self, mut settings: ZkSettings) -> Result<ZooKeeperTarget, Failure> {
-        let Some(tunnel) = self.tunnel.as_ref().filter(|_| settings.client.tls.is_none()) else {
-            return ZooKeeperTarget::new(settings);
-        };
-        let connector = tunnel.forward_zookeeper(&mut settings.client)?;
-        Ok(ZooKeeperTarget { settings, connector })
+        if settings.client.tls.is_none()
+            && let Some(tunnel) = &self.tunnel
+        {
+            let connector = tunnel.forward_zookeeper(&mut settings.client)?;
+            return Ok(ZooKeeperTarget { settings, connector });
+        }
+        ZooKeeperTarget::new(settings)
     }
 
     /// The same connections to brokers, through the tunnel if there is one.
     pub(crate) fn route(&self, security: ChannelSecurity) -> ChannelSecurity {
-        self.tunnel.iter().fold(security, |security, tunnel| security.over(Arc::new(tunnel.clone())))
+        match &self.tunnel {
+            Some(tunnel) => security.over(Arc::new(tunnel.clone())),
+            None => security,
+        }
     }
 }
 
@@ -168,11 +174,9 @@ pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
 /// # Errors
 /// The file can't be used, or is a broker's.
 pub fn read_channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
-    if let Some(file) = file.filter(|file| {
-        Properties::read(file).is_ok_and(|it| {
-            it.get("process.roles") != Some("controller") && it.get("log.dirs").or(it.get("broker.id")).is_some()
-        })
-    }) {
+    if let Some(file) = file
+        && is_brokers_file(file)
+    {
         return Err(Failure::usage(format!(
             "{} is a broker's file, and --broker-client-config takes a client's",
             file.display()
@@ -186,6 +190,12 @@ pub fn read_channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Fai
         Failure::failed("the file of --broker-client-config can't be used").because(&error).next("correct the file")
     })?;
     Ok(security.unwrap_or_default())
+}
+
+fn is_brokers_file(file: &Path) -> bool {
+    let Ok(settings) = Properties::read(file) else { return false };
+    let has_brokers_keys = settings.get("log.dirs").is_some() || settings.get("broker.id").is_some();
+    has_brokers_keys && settings.get("process.roles") != Some("controller")
 }
 
 fn read(file: &Path) -> Result<String, Failure> {

@@ -57,10 +57,10 @@ async fn send_command(network: &dyn NetworkTransport, server: &str, command: &st
 }
 
 async fn ask_server(network: &dyn NetworkTransport, server: &str) -> ConnectedClients {
-    if let Some(addresses) = send_command(network, server, "cons").await.and_then(|it| parse_connections(&it)) {
+    if let Some(addresses) = send_command(network, server, "cons").await.and_then(|answer| parse_connections(&answer)) {
         return ConnectedClients::Listed(addresses);
     }
-    match send_command(network, server, "srvr").await.and_then(|it| parse_count(&it)) {
+    match send_command(network, server, "srvr").await.and_then(|answer| parse_count(&answer)) {
         Some(count) => ConnectedClients::Counted(count),
         None => ConnectedClients::Unknown,
     }
@@ -82,7 +82,9 @@ pub(crate) async fn add_connected_clients(file: &MigrationFile, search: &mut Hol
         let how = format!("`ss -tn sport = :{port}` there lists them");
         match clients {
             ConnectedClients::Listed(addresses) => {
-                search.holds.extend(addresses.iter().map(|it| format!("a client on {it} is connected to {server}")));
+                search
+                    .holds
+                    .extend(addresses.iter().map(|address| format!("a client on {address} is connected to {server}")));
             }
             ConnectedClients::Counted(0) => {}
             ConnectedClients::Counted(count) => {
