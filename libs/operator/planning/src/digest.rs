@@ -70,12 +70,12 @@ fn strip_volatile_fields(record: MetadataRecord) -> Option<(&'static str, Metada
         MetadataRecord::Partition(PartitionRecord { partition_id, topic_id, replicas, .. }) => {
             PartitionRecord { partition_id, topic_id, replicas, ..PartitionRecord::default() }.into()
         }
-        MetadataRecord::Config(it) => {
-            let value = if is_password_key(&it.name) { None } else { it.value.clone() };
-            ConfigRecord { value, ..it }.into()
+        MetadataRecord::Config(config) => {
+            let value = if is_password_key(&config.name) { None } else { config.value.clone() };
+            ConfigRecord { value, ..config }.into()
         }
         // Every log assigns its own ids.
-        MetadataRecord::AccessControlEntry(it) => AccessControlEntryRecord { id: AclId::default(), ..it }.into(),
+        MetadataRecord::AccessControlEntry(entry) => AccessControlEntryRecord { id: AclId::default(), ..entry }.into(),
         other => other,
     };
     Some((name, record))

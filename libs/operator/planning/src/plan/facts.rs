@@ -62,7 +62,8 @@ impl RunbookFacts {
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         known.mtls_listeners = known.listeners.keys().filter(has_mtls).cloned().collect();
         known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
-        let only = known.listeners.keys().next().filter(|_| known.listeners.len() == 1).cloned();
+
+        let only = if known.listeners.len() == 1 { known.listeners.keys().next().cloned() } else { None };
         let reported_listener = settings().next().map(|broker| broker.inter_broker_listener());
         known.inter_broker_listener = facts.controllers.inter_broker_listener.clone().or(reported_listener).or(only);
         for (id, broker) in &facts.zookeeper.registrations {
@@ -70,6 +71,7 @@ impl RunbookFacts {
             known.addresses.extend(between.or(broker.endpoints.values().next()).map(|at| (id.0, at.to_string())));
             known.racks.insert(id.0, broker.rack.clone());
         }
+
         let Some(image) = &facts.image else {
             // Without the partitions it is unknown which brokers may be down together.
             known.schedule.groups = known.racks.keys().map(|id| vec![*id]).collect();

@@ -7,7 +7,10 @@ use super::RunbookFacts;
 impl RunbookFacts {
     /// The listeners that the controllers relay, apart from the inter-broker listener. They can't pass a client's certificate on.
     fn extra_relay_listeners(&self) -> Vec<&String> {
-        let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
+        if self.choices.migration_mode {
+            return Vec::new();
+        }
+        let Some(between) = &self.inter_broker_listener else { return Vec::new() };
         let served: Vec<_> = match &self.choices.file {
             Some(file) => file.brokers.listeners.keys().collect(),
             None => self
@@ -16,7 +19,7 @@ impl RunbookFacts {
                 .filter(|name| !self.mtls_listeners.contains(*name) || self.is_control_plane(name))
                 .collect(),
         };
-        served.into_iter().filter(|name| between.is_some_and(|between| between != *name)).collect()
+        served.into_iter().filter(|name| *name != between).collect()
     }
 
     fn is_control_plane(&self, listener: &str) -> bool {
@@ -25,7 +28,10 @@ impl RunbookFacts {
 
     /// What firewalls must allow.
     pub fn describe_ports(&self) -> String {
-        let first = self.choices.file.as_ref().map_or(FIRST_PORT, |file| file.controllers.first_port);
+        let first = match &self.choices.file {
+            Some(file) => file.controllers.first_port,
+            None => FIRST_PORT,
+        };
         let port = |port: ControllerPort| first.saturating_add(port as u16);
         let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
         let mut ports = vec![
@@ -35,14 +41,11 @@ impl RunbookFacts {
         if !self.choices.migration_mode {
             ports.push(format!("{} for brokers and for clients of {between}", port(ControllerPort::InterBroker)));
         }
-        ports.extend(self.extra_relay_listeners().into_iter().zip(port(ControllerPort::Clients)..).map(
-            |(name, port)| {
-                format!(
-                    "{port} for {} of {name}",
-                    if self.is_control_plane(name) { "brokers, in place" } else { "clients" }
-                )
-            },
-        ));
+        for (name, port) in self.extra_relay_listeners().into_iter().zip(port(ControllerPort::Clients)..) {
+            let users = if self.is_control_plane(name) { "brokers, in place" } else { "clients" };
+            ports.push(format!("{port} for {users} of {name}"));
+        }
+
         let has_exceptions = self.choices.file.as_ref().is_some_and(|file| !file.controllers.addresses.is_empty());
         format!(
             "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers",

@@ -44,7 +44,8 @@ impl Runbook {
             StageName::Finalize => vec![RunbookStep::ending()],
             StageName::HandOver | StageName::Finish => Vec::new(),
         });
-        let steps = known.upgrades().into_iter().chain(stages).collect();
+        let mut steps = known.upgrades();
+        steps.extend(stages);
         Self { needs: known.list_prerequisites(), steps, restarts }
     }
 }
@@ -65,8 +66,10 @@ impl RunbookStep {
 
 impl RunbookFacts {
     fn list_prerequisites(&self) -> Vec<RunbookPrerequisite> {
-        let hosts =
-            self.choices.file.as_ref().map_or_else(|| "three".to_owned(), |file| file.controllers.hosts.join(", "));
+        let hosts = match &self.choices.file {
+            Some(file) => file.controllers.hosts.join(", "),
+            None => "three".to_owned(),
+        };
         // Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine times as much as ours.
         let memory = 4 * self.partitions.div_ceil(250_000).max(1);
         let machines = format!(
@@ -99,15 +102,18 @@ impl RunbookFacts {
                 shell_command!("zk2kraft check"),
             )
         };
-        let is_too_old = self.old_release.is_some_and(|it| it < BrokerRelease::OLDEST_SUPPORTED);
+        let is_too_old = self.old_release.is_some_and(|release| release < BrokerRelease::OLDEST_SUPPORTED);
         let mut steps = Vec::new();
         if is_too_old {
-            let present = self.protocol.map_or_else(|| "its present value".to_owned(), |it| it.to_string());
+            let present = match self.protocol {
+                Some(protocol) => protocol.to_string(),
+                None => "its present value".to_owned(),
+            };
             let what =
                 format!("with Kafka 3.9, on ZooKeeper, and with `inter.broker.protocol.version` set to {present}");
             steps.push(roll(&what, "restart each broker with its old release"));
         }
-        if is_too_old || self.protocol.is_some_and(|it| it < ProtocolVersion::OLDEST_SUPPORTED) {
+        if is_too_old || self.protocol.is_some_and(|protocol| protocol < ProtocolVersion::OLDEST_SUPPORTED) {
             let what =
                 "with `inter.broker.protocol.version` set to that of its release, so that its replicas get topic ids";
             steps.push(roll(what, "there is none to the older protocol"));
@@ -131,29 +137,27 @@ impl RunbookFacts {
         if self.choices.migration_mode {
             init += shell_command!(" --migration-mode");
         }
+
         let mut steps = Vec::new();
         if self.choices.file.is_none() {
             steps.push(RunbookStep::new("Weeks before: let the cluster describe itself", init));
             steps.push(RunbookStep::new("Check every machine", shell_command!("zk2kraft check")));
         }
         let back = "`zk2kraft rollback` removes the controllers".to_owned();
-        steps.push(match self.choices.migration_mode {
-            true => RunbookStep {
+        if self.choices.migration_mode {
+            let what = "Days before: start the controllers. They only read";
+            steps.push(RunbookStep {
                 back,
-                ..RunbookStep::new(
-                    "Days before: start the controllers. They only read",
-                    shell_command!("zk2kraft migrate --until controllers"),
-                )
-            },
-            false => RunbookStep {
+                ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until controllers"))
+            });
+        } else {
+            let what = "Days before, in working hours: start the controllers, and try the takeover for a minute";
+            steps.push(RunbookStep {
                 clients: TAKEOVER_CLIENT_IMPACT,
                 back: format!("it goes back by itself; {back}"),
-                ..RunbookStep::new(
-                    "Days before, in working hours: start the controllers, and try the takeover for a minute",
-                    shell_command!("zk2kraft migrate --trial"),
-                )
-            },
-        });
+                ..RunbookStep::new(what, shell_command!("zk2kraft migrate --trial"))
+            });
+        }
         steps
     }
 
@@ -186,8 +190,8 @@ impl RunbookFacts {
         let mut restarts = vec![restart(&self.down_brokers, "down: start or replace it first, as its finding says")];
         for group in &self.schedule.groups {
             let rack = group.iter().find_map(|id| self.racks.get(id)?.as_ref()).map(|rack| format!("rack {rack}"));
-            let places: Vec<_> =
-                rack.into_iter().chain(group.iter().filter_map(|id| self.addresses.get(id).cloned())).collect();
+            let mut places = Vec::from_iter(rack);
+            places.extend(group.iter().filter_map(|id| self.addresses.get(id).cloned()));
             restarts.push(restart(group, &places.join(", ")));
         }
         restarts.push(restart(&self.schedule.held_back, "can't be spared, because partitions have too few replicas"));

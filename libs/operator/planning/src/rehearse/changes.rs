@@ -103,7 +103,7 @@ impl RehearsalChanges {
         let id = image.topics().id(&self.topic);
         let partition = id.and_then(|id| image.topics().partition(id, PartitionId(0)));
         let mut replicas: Vec<i32> =
-            partition.map(|it| it.replicas.iter().map(|id| id.0).collect()).unwrap_or_default();
+            partition.map(|partition| partition.replicas.iter().map(|id| id.0).collect()).unwrap_or_default();
         if replicas.len() < 2 {
             return Vec::new();
         }

@@ -85,6 +85,7 @@ pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<
         Some(broker) => Some(ControllerCandidate::start_candidacy(*broker, connector.as_ref()).await?),
         None => None,
     };
+
     let report = RehearsalReport {
         cluster_id: seen.cluster_id.clone(),
         brokers: alive.len(),
@@ -320,21 +321,20 @@ async fn wait_until_in_step(controller: &Controller) -> Result<(), Failure> {
             }
             now.reason.clone()
         };
+
         let changed = match &reason {
             None => status.changed().await,
+            // The same reason is reported again and again while it waits.
             Some(reason) => {
-                // The same reason is reported again and again while it waits.
                 let another = status.wait_for(|now| now.reason.as_ref() != Some(reason));
-                match timeout(WAITING_MAX, another).await {
-                    Ok(changed) => changed.map(|_| ()),
-                    Err(_) => {
-                        return Err(Failure::blocked(
-                            "the migration would wait, and nothing in the rehearsal would end that",
-                        )
-                        .whys(reason.each().iter().cloned())
-                        .next("`zk2kraft check` shows what to do about it"));
-                    }
-                }
+                let Ok(changed) = timeout(WAITING_MAX, another).await else {
+                    return Err(Failure::blocked(
+                        "the migration would wait, and nothing in the rehearsal would end that",
+                    )
+                    .whys(reason.each().iter().cloned())
+                    .next("`zk2kraft check` shows what to do about it"));
+                };
+                changed.map(drop)
             }
         };
         if changed.is_err() {

@@ -95,6 +95,7 @@ impl MigrationAccount {
                 .with_code(MessageCode::MigrationUnrecorded)
                 .next("if `migrate` has finished this cluster, use the report that it wrote at its end"));
         }
+
         let seal = RollbackSeal::read(data_dir)?;
         let timeline = TimelineBuilder::read(data_dir)?;
         let copied_at = timeline.copy_end_offset();
@@ -102,21 +103,26 @@ impl MigrationAccount {
         let families = |copied: MetadataImage| FamilyDigest::of(&copied, &now.image);
         let levels = now.image.features().finalized().iter().map(|(name, level)| (name.to_string(), level.to_string()));
         let mut features = BTreeMap::from_iter(levels);
-        features
-            .extend(now.image.features().metadata_version().map(|it| ("metadata.version".to_owned(), it.to_string())));
-        features.extend(timeline.kraft_version.map(|level| ("kraft.version".to_owned(), level.to_string())));
-        let of_cluster = now.image.config(&ConfigResource::broker(None)).and_then(|it| it.get("min.insync.replicas"));
-        let min_in_sync = of_cluster.filter(|_| features.contains_key("eligible.leader.replicas.version")).cloned();
+        if let Some(version) = now.image.features().metadata_version() {
+            features.insert("metadata.version".to_owned(), version.to_string());
+        }
+        if let Some(level) = timeline.kraft_version {
+            features.insert("kraft.version".to_owned(), level.to_string());
+        }
+        let of_cluster =
+            now.image.config(&ConfigResource::broker(None)).and_then(|configs| configs.get("min.insync.replicas"));
+        let min_in_sync =
+            if features.contains_key("eligible.leader.replicas.version") { of_cluster.cloned() } else { None };
+
         let mut events = timeline.into_events();
         if let Some(seal) = &seal {
-            let rollback = [
-                (Some(seal.begun_ms), TimelineEventKind::RollbackBegun),
-                (seal.done_ms, TimelineEventKind::RolledBack),
-            ];
-            let rollback = rollback.into_iter().filter_map(|(at, what)| Some((at?, what)));
             let offset = now.end.end_offset.0;
-            events.extend(rollback.map(|(at_ms, what)| TimelineEvent { at_ms, offset, what }));
+            events.push(TimelineEvent { at_ms: seal.begun_ms, offset, what: TimelineEventKind::RollbackBegun });
+            if let Some(at_ms) = seal.done_ms {
+                events.push(TimelineEvent { at_ms, offset, what: TimelineEventKind::RolledBack });
+            }
         }
+
         let roll = report_roll(&now.image, [], &RollQuestion::default());
         let list = |is_meant: fn(RollPlace) -> bool| roll.list(is_meant).iter().map(|id| id.0).collect();
         let in_kraft_mode = list(|place| place == RollPlace::InKraftMode);

@@ -15,7 +15,10 @@ pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
     }
     let mut groups = Vec::new();
     for group in &inventory.groups {
-        let members = group.members.map_or_else(|| "not described".to_owned(), |count| count.to_string());
+        let members = match group.members {
+            Some(count) => count.to_string(),
+            None => "not described".to_owned(),
+        };
         groups.push([group.name.clone(), members, Vec::from_iter(group.hosts.iter().cloned()).join(", ")]);
     }
     html! {

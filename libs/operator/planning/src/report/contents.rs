@@ -76,6 +76,7 @@ impl MigrationReport {
             }
             MigrationProgress::RollingBack | MigrationProgress::RolledBack => {}
         }
+
         let mut files = audit_logs.to_vec();
         let own = audit::audit_log_path(data_dir);
         if own.exists() {

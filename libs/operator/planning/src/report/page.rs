@@ -108,10 +108,9 @@ fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup
 
 /// How far a migration is, in a sentence.
 fn progress(migration: &MigrationAccount) -> String {
-    let at = |what: fn(TimelineEventKind) -> bool| {
-        migration
-            .find_last_event_ms(what)
-            .map_or_else(|| " an unknown time".to_owned(), |at| format!(" {}", format_utc(at, MINUTES)))
+    let at = |what: fn(TimelineEventKind) -> bool| match migration.find_last_event_ms(what) {
+        Some(at_ms) => format!(" {}", format_utc(at_ms, MINUTES)),
+        None => " an unknown time".to_owned(),
     };
     let brokers = |ids: &[i32]| {
         let brokers: Vec<FindingSubject> = ids.iter().map(|id| NodeId(*id).into()).collect();
@@ -255,7 +254,7 @@ fn render_findings(findings: &[Finding]) -> Markup {
                     }
                 } } }
             } }
-            @if findings.iter().any(|it| !it.files.is_empty()) {
+            @if findings.iter().any(|finding| !finding.files.is_empty()) {
                 p.soft { code { "zk2kraft check" } " writes the files in " code { "remedies" } ". " code { "admin.properties" } " stands for your own file with a login." }
             }
         }
@@ -264,8 +263,11 @@ fn render_findings(findings: &[Finding]) -> Markup {
 
 /// Everything that a finding only counts.
 fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>) -> Markup {
-    let subjects = subjects.iter().filter(|_| subjects.len() > UNFOLDED_MAX).map(ToString::to_string);
-    let all = Vec::from_iter(subjects.chain(affected.iter().map(|it| (*it).to_owned())));
+    let mut all = Vec::new();
+    if subjects.len() > UNFOLDED_MAX {
+        all.extend(subjects.iter().map(ToString::to_string));
+    }
+    all.extend(affected.iter().map(|name| (*name).to_owned()));
     html! { @if !all.is_empty() { details open[all.len() <= UNFOLDED_MAX] { summary { "the whole list (" (all.len()) ")" } (all.join(", ")) } } }
 }
 
@@ -320,11 +322,11 @@ fn families(families: &[FamilyDigest]) -> Markup {
     html! {
         div.wide { table {
             thead { tr { th { "" } th { "As it was copied" } th { "As it is now" } th { "" } } }
-            tbody { @for it in families { tr {
-                td { (it.family) }
-                td { (it.count_before) " " code { (it.digest_before) } }
-                td { (it.count_after) " " code { (it.digest_after) } }
-                td.mark { @if it.same() { "✔ same" } @else { "changed since" } }
+            tbody { @for digest in families { tr {
+                td { (digest.family) }
+                td { (digest.count_before) " " code { (digest.digest_before) } }
+                td { (digest.count_after) " " code { (digest.digest_after) } }
+                td.mark { @if digest.same() { "✔ same" } @else { "changed since" } }
             } } }
         } }
         p.soft { "Number and digest of each kind of metadata, without what brokers change by themselves, such as leaders, and without passwords. The hand-over writes a few configs itself." }

@@ -103,7 +103,7 @@ pub(super) fn spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
         let first = events.first()?;
         let last = events.last()?;
         let brokers: Vec<FindingSubject> =
-            events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
+            events.iter().filter_map(|event| Some(event.what.registered()?.0.into())).collect();
         let what = match mode(first) {
             Some(mode) => format!("{} {mode}", summarize_subjects(&brokers.iter().collect())),
             None => first.what.to_string(),
@@ -151,8 +151,8 @@ impl TimelineBuilder {
                     Ok(RecordContent::Metadata(metadata)) => {
                         timeline.add_record(&metadata.record, header.timestamp, record.offset)
                     }
-                    Ok(RecordContent::Control(ControlRecord::KRaftVersion(it))) => {
-                        timeline.kraft_version = Some(it.kraft_version)
+                    Ok(RecordContent::Control(ControlRecord::KRaftVersion(control))) => {
+                        timeline.kraft_version = Some(control.kraft_version)
                     }
                     _ => {}
                 }
@@ -188,14 +188,17 @@ impl TimelineBuilder {
 
     fn add_record(&mut self, record: &MetadataRecord, at: TimestampMs, offset: Offset) {
         if self.is_over {
-            let is_first = self.events.last().is_some_and(|it| it.what == TimelineEventKind::Finalized);
+            let is_first = self.events.last().is_some_and(|event| event.what == TimelineEventKind::Finalized);
             if is_first && matches!(record, MetadataRecord::FeatureLevel(_)) {
                 self.add_event(at, offset, TimelineEventKind::FeaturesRaised);
             }
             return;
         }
         match record {
-            MetadataRecord::BeginTransaction(_) => (self.open_transaction_records, self.is_copy) = (Some(0), false),
+            MetadataRecord::BeginTransaction(_) => {
+                self.open_transaction_records = Some(0);
+                self.is_copy = false;
+            }
             MetadataRecord::EndTransaction(_) => {
                 let copied = self.open_transaction_records.take().unwrap_or_default();
                 if std::mem::take(&mut self.is_copy) {
@@ -203,7 +206,10 @@ impl TimelineBuilder {
                     self.add_event(at, offset, TimelineEventKind::Copied(copied));
                 }
             }
-            MetadataRecord::AbortTransaction(_) => (self.open_transaction_records, self.is_copy) = (None, false),
+            MetadataRecord::AbortTransaction(_) => {
+                self.open_transaction_records = None;
+                self.is_copy = false;
+            }
             _ => self.open_transaction_records = self.open_transaction_records.map(|copied| copied + 1),
         }
         match record {
