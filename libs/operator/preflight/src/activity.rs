@@ -79,9 +79,9 @@ async fn read_activity_znodes(connector: &dyn ZkConnector) -> Result<ActivityZno
     let session = connector.connect().await?;
     let read = read(session.as_ref()).await;
     if let Err(error) = session.close().await {
-        tracing::debug!("the session of a look was not closed: {error}");
+        tracing::debug!("can't close the ZooKeeper session: {error}");
     }
-    read.map_err(|error: ZkError| Failure::from(error).while_doing("can't look at ZooKeeper"))
+    read.map_err(|error: ZkError| Failure::from(error).while_doing("can't read ZooKeeper"))
 }
 
 /// The znodes that show whether a cluster or a migration is active.

@@ -153,7 +153,7 @@ fn defer_file_findings(findings: Vec<Finding>, has_file: bool) -> (Vec<Finding>,
     (kept, deferred.iter().map(|finding| finding.code.name()).collect())
 }
 
-/// What was looked at, and what was found.
+/// What was inspected, and what was found.
 pub struct CheckResults {
     /// The ZooKeeper that was read, which is in memory for a backup.
     pub zookeeper: ZooKeeperTarget,

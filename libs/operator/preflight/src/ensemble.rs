@@ -65,7 +65,7 @@ pub(crate) async fn list_members(zookeeper: &ZooKeeperTarget) -> Result<String, 
     let session = client.connector()?.connect().await?;
     let listing = session.get_data(MEMBERS_PATH).await.map(|znode| znode.data).unwrap_or_default();
     if let Err(error) = session.close().await {
-        tracing::debug!("the session of a look was not closed: {error}");
+        tracing::debug!("can't close the ZooKeeper session: {error}");
     }
     let members = match connect.servers() {
         [known] => parse_members(&String::from_utf8_lossy(&listing), known),

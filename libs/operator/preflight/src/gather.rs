@@ -146,7 +146,7 @@ pub(crate) async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<
         );
     }
     if let Err(error) = session.close().await {
-        tracing::debug!("the session of a look was not closed: {error}");
+        tracing::debug!("can't close the ZooKeeper session: {error}");
     }
     Ok(all)
 }
@@ -235,7 +235,7 @@ async fn read_replicas(
         }
     }
     if let Err(error) = session.close().await {
-        tracing::debug!("the session of a look was not closed: {error}");
+        tracing::debug!("can't close the ZooKeeper session: {error}");
     }
     Ok(replicas)
 }
@@ -308,7 +308,7 @@ async fn list_children<const N: usize>(
         *names = session.get_children(path).await.map(|children| children.names).unwrap_or_default();
     }
     if let Err(error) = session.close().await {
-        tracing::debug!("the session of a look was not closed: {error}");
+        tracing::debug!("can't close the ZooKeeper session: {error}");
     }
     Ok(all)
 }

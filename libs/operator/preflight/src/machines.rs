@@ -107,7 +107,7 @@ pub(crate) async fn inspect_machines(
     Ok((machines, brokers))
 }
 
-/// What the look at each broker's machine needs.
+/// What the inspection of each broker's machine needs.
 struct BrokerInspection<'a> {
     setup: &'a MigrationSetup,
     facts: &'a ClusterFacts,

@@ -13,7 +13,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 4 << 20;
 
 /// A health check is connected only for a moment, and so is a session of ours that has just been closed.
-const SECOND_LOOK_AFTER: Duration = Duration::from_secs(2);
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 /// What one server says of its clients, without the connection that asks.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub(crate) async fn add_connected_clients(file: &MigrationFile, search: &mut Hol
     for server in file.zookeeper_servers() {
         let mut clients = ask_server(&*network, &server).await;
         if matches!(clients, ConnectedClients::Counted(1..)) {
-            sleep(SECOND_LOOK_AFTER).await;
+            sleep(ASK_AGAIN_AFTER).await;
             clients = ask_server(&*network, &server).await;
         }
         let port = server.rsplit(':').next().unwrap_or_default();

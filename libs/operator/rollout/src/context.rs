@@ -152,15 +152,15 @@ impl<'a> Rollout<'a> {
 
     /// Applies every rule to the cluster and its machines, unless this run has just done that.
     pub(crate) async fn check_cluster(&self) -> Result<CheckOutcome, Failure> {
-        if let Some(verdict) = self.passed_check.borrow().clone() {
-            return Ok(verdict);
+        if let Some(outcome) = self.passed_check.borrow().clone() {
+            return Ok(outcome);
         }
         self.console.print_event("checking the cluster and its machines");
-        let verdict = self.cluster.call("the check", BULK_WORK, |port| port.check()).await?;
-        self.print_lines(&verdict.lines);
-        self.console.print_event(&verdict.summary.clone()?);
-        self.passed_check.replace(Some(verdict.clone()));
-        Ok(verdict)
+        let outcome = self.cluster.call("the check of the cluster", BULK_WORK, |port| port.check()).await?;
+        self.print_lines(&outcome.lines);
+        self.console.print_event(&outcome.summary.clone()?);
+        self.passed_check.replace(Some(outcome.clone()));
+        Ok(outcome)
     }
 
     pub(crate) fn print_lines(&self, lines: &[String]) {

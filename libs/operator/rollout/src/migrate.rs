@@ -45,7 +45,7 @@ impl Rollout<'_> {
         }
         if self.options.cancels_rollback && survey.direction() == RollDirection::Back {
             self.set_direction(RollDirection::Forward).await?;
-            self.console.print_event("the rollback is called off");
+            self.console.print_event("the rollback is cancelled");
             survey = self.survey().await;
         }
         if only_starts_controllers && survey.direction() == RollDirection::Back {
@@ -59,14 +59,17 @@ impl Rollout<'_> {
                 stage.name() < StageName::Takeover && begun.iter().any(|name| *name >= StageName::Takeover);
             if is_before_takeover_again && survey.has_migration() == Ok(false) {
                 return Err(Failure::blocked("the migration was rolled back meanwhile")
-                    .next("find out who has done that; to begin anew, run the same command again"));
+                    .next("find out who did that; to start over, run the same command again"));
             }
             match begun.iter().filter(|name| **name == stage.name()).count() {
                 0 => {}
                 ATTEMPTS_MAX => {
                     self.show(&survey);
-                    return Err(Failure::failed(format!("the stage {} does not stay done", stage.name()))
-                        .next("fix what the screen shows, then run the same command again"));
+                    return Err(Failure::failed(format!(
+                        "stage `{}` is still not done after {ATTEMPTS_MAX} attempts",
+                        stage.name()
+                    ))
+                    .next("fix what the screen shows, then run the same command again"));
                 }
                 _ => sleep(5 * POLL_INTERVAL).await,
             }
@@ -108,7 +111,7 @@ impl Rollout<'_> {
         let is_trial = self.options.trial_seconds.is_some();
         if is_trial && (survey.controllers.has_taken_over() || self.route.uses_migration_mode) {
             let why = if self.route.uses_migration_mode {
-                "migration mode has none"
+                "migration mode does not support --trial"
             } else {
                 "the brokers have already been taken over"
             };
@@ -124,7 +127,11 @@ impl Rollout<'_> {
 
     /// It waits for a finalization that is under way.
     pub(crate) async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
-        self.leader.call("the change of the direction", BULK_WORK, |port| port.set_direction(direction)).await
+        self.leader
+            .call("the active controller to record the migration's direction", BULK_WORK, |port| {
+                port.set_direction(direction)
+            })
+            .await
     }
 
     /// Adds to a failure that the cluster has no controller, because that is more urgent than whatever else has failed.

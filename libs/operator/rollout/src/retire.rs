@@ -1,10 +1,10 @@
-//! The way on after a broker has died for good.
+//! Lets a migration continue after a broker is lost for good.
 
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
 use crate::Rollout;
-use crate::port::timed::LOOK;
+use crate::port::timed::QUERY;
 
 impl Rollout<'_> {
     /// Has the controllers and the operator's list forget a broker, so that no stage waits for it.
@@ -36,7 +36,9 @@ impl Rollout<'_> {
                     .next(format!("move its replicas to other brokers, run `kafka-cluster.sh unregister --id {id} --bootstrap-server BROKER`, then run the same command again")));
             }
         } else if survey.has_migration()? {
-            self.leader.call(format!("the retirement of broker {id}"), 2 * LOOK, |port| port.retire_broker(id)).await?;
+            self.leader
+                .call(format!("the retirement of broker {id}"), 2 * QUERY, |port| port.retire_broker(id))
+                .await?;
         }
 
         self.brokers.call_locally(|port| port.unlist_broker(id))?;

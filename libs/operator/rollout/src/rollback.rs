@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::context::for_each_broker;
 use crate::port::DataDirState;
-use crate::port::timed::{LOOK, WORK};
+use crate::port::timed::{QUERY, WORK};
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
@@ -152,7 +152,7 @@ impl Rollout<'_> {
             // would end the permit, and that may be the very reason for going back.
             let own = self.name_permit_holder(RollDirection::Forward);
             if self.route.has_restarts_by_operator && permitted.values().any(|holder| *holder == own) {
-                self.leader.call("the return of the permit", LOOK, |port| port.return_permits(&own)).await?;
+                self.leader.call("the return of the permit", QUERY, |port| port.return_permits(&own)).await?;
             }
             let reasons = permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
@@ -201,13 +201,13 @@ impl Rollout<'_> {
         for (id, state) in &survey.brokers {
             match state {
                 Err(_) if self.may_leave_behind(*id) || is_registered(id) && !self.route.uses_migration_mode => {
-                    warnings.push(format!("broker {id} was not seen: run `zk2kraft rollback` again when its machine is back"));
+                    warnings.push(format!("broker {id} could not be inspected: run `zk2kraft rollback` again when its machine is back"));
                     announce_left_behind(id);
                 }
                 Err(failure) => left.push(
                     failure
                         .clone()
-                        .while_doing(format!("broker {id} can't be seen"))
+                        .while_doing(format!("broker {id} can't be inspected"))
                         .next(advise_on_absent_broker(*id))
                         .next(advise_on_leaving_behind([id])),
                 ),
@@ -215,7 +215,7 @@ impl Rollout<'_> {
                     warnings.push(format!("broker {id} was left behind: run `zk2kraft rollback` again when it is repaired"));
                     announce_left_behind(id);
                 }
-                Ok(state) if state.has_traces() => left.push(again(format!("broker {id} is not as it was"))),
+                Ok(state) if state.has_traces() => left.push(again(format!("broker {id} still has files or settings from the migration"))),
                 Ok(state) if !is_registered(id) || !state.is_running => {
                     warnings.push(format!("broker {id} is not in the cluster"))
                 }

@@ -87,7 +87,7 @@ fn render_screen(
         _ if survey.direction() == RollDirection::Back => "GOING BACK: `zk2kraft rollback` finishes that",
         (_, Some(true)) => "can be undone",
         (_, Some(false)) => "can't be undone",
-        (_, None) => "no controller leads, so how far it is can't be seen",
+        (_, None) => "no active controller, so the progress is unknown",
     };
     let mut lines = vec![format!("cluster {}: ZooKeeper -> {}    {way_back}", route.cluster, route.release)];
 
@@ -151,9 +151,8 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
     for (id, state) in &survey.brokers {
         match state {
             Ok(state) => warnings.extend(describe_broker_trouble(survey, *id, state)),
-            Err(failure) => {
-                warnings.push(format!("broker {id} can't be seen: {failure}\n  next: {}", advise_on_absent_broker(*id)))
-            }
+            Err(failure) => warnings
+                .push(format!("broker {id} can't be inspected: {failure}\n  next: {}", advise_on_absent_broker(*id))),
         }
     }
     // The brokers of a StatefulSet share their faults.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use diagnostics::{Failure, format_duration};
 use tokio::time::Instant;
 
-/// The pause between two looks at the machines.
+/// The pause between two polls of the machines.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A short wait is not worth a line.
 pub(crate) const FIRST_REPORT_DELAY: Duration = Duration::from_secs(15);
@@ -24,7 +24,7 @@ impl WaitTracker {
         Self { since: now, next_report: now + FIRST_REPORT_DELAY }
     }
 
-    /// The pause before the next look, for a wait that usually ends within a second.
+    /// The pause before the next poll, for a wait that usually ends within a second.
     pub(crate) fn choose_pause(&self, now: Instant) -> Duration {
         ((now - self.since) / 4).clamp(POLL_INTERVAL / 4, 2 * POLL_INTERVAL)
     }
@@ -49,7 +49,7 @@ impl WaitTracker {
         self.next_report = now + REPORT_INTERVAL;
 
         let mut report = format!("waiting: {obstacle}");
-        // A wait may last half an hour, so the ways on are named once it is clearly longer than usual.
+        // A wait may last half an hour, so the next steps are named once it is clearly longer than usual.
         if (ADVICE_DELAY..ADVICE_DELAY + REPORT_INTERVAL).contains(&waited) {
             for step in obstacle.remedies().iter().filter(|step| step.action.is_none()) {
                 report += &format!("\n  if this lasts: {}", step.text);

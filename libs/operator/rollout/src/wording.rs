@@ -83,7 +83,7 @@ pub(crate) fn name_brokers_with_verb<'a>(brokers: impl IntoIterator<Item = &'a N
     format!("{} {}", name_brokers(all.iter().copied()), if all.len() == 1 { "is" } else { "are" })
 }
 
-/// The ways on for a broker that is out of the cluster.
+/// The next steps for a broker that is out of the cluster.
 pub(crate) fn advise_on_absent_broker(id: NodeId) -> String {
     format!("start broker {id}, or read in its log why it stays out; {}", advise_on_retirement(id))
 }
@@ -92,7 +92,7 @@ pub(crate) fn advise_on_retirement(id: NodeId) -> String {
     format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft retire --broker {id}`")
 }
 
-/// The way on, if the file that we wrote for KRaft mode was replaced with one that is not.
+/// The next step, if the file that we wrote for KRaft mode was replaced with one that is not.
 pub(crate) fn advise_on_replaced_file(
     BrokerState { file, kraft_file, copies, is_switching, .. }: &BrokerState,
 ) -> Option<String> {

@@ -194,7 +194,10 @@ impl RunbookFacts {
             places.extend(group.iter().filter_map(|id| self.addresses.get(id).cloned()));
             restarts.push(restart(group, &places.join(", ")));
         }
-        restarts.push(restart(&self.schedule.held_back, "can't be spared, because partitions have too few replicas"));
+        restarts.push(restart(
+            &self.schedule.held_back,
+            "can't be restarted safely, because partitions have too few replicas",
+        ));
         restarts.retain(|restart| !restart.brokers.is_empty());
         restarts
     }
@@ -216,7 +219,7 @@ impl RunbookFacts {
             minutes: minutes(rounds),
             ..RunbookStep::new(
                 &format!(
-                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits for the verdict on the clients. It stops after the first: look at your clients, and type it again"
+                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits for the verdict on the clients. It stops after the first: check your clients, then run the command again"
                 ),
                 command,
             )

@@ -28,12 +28,12 @@ impl ActReport {
     /// The act as a line for people.
     pub fn line(&self) -> String {
         let Self { act, told, seconds, compared, divergent } = self;
-        let verdict = match (compared, divergent) {
+        let comparison = match (compared, divergent) {
             (0, _) => String::new(),
             (_, 0) => format!("; {compared} znodes compared, none differs"),
             _ => format!("; {divergent} OF {compared} ZNODES DIFFER"),
         };
-        format!("  {act:<16} {seconds:>5.1} s  {told}{verdict}")
+        format!("  {act:<16} {seconds:>5.1} s  {told}{comparison}")
     }
 }
 

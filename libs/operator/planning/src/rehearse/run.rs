@@ -76,7 +76,7 @@ pub async fn rehearse_checked(checked: &CheckResults, on_act: &dyn Fn(&ActReport
 ///
 /// # Errors
 /// The cluster could not be migrated as it is, with every reason. A difference is not an error.
-pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<RehearsalReport, Failure> {
+pub async fn rehearse(backup: &ZkBackup, context: RehearsalContext<'_>) -> Result<RehearsalReport, Failure> {
     let zookeeper = FakeZooKeeper::holding(backup);
     let connector: Arc<dyn ZkConnector> = Arc::new(zookeeper.connector().as_superuser());
     let seen = inspect_cluster(connector.as_ref()).await?;
@@ -93,20 +93,13 @@ pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<
         znodes: backup.znodes.len() as u64,
         ..RehearsalReport::default()
     };
-    let mut play = RehearsalRun {
-        context: stage,
-        zookeeper,
-        connector,
-        cluster_summary: seen,
-        alive,
-        report,
-        begun: Instant::now(),
-    };
-    let played = play.run_all().await;
+    let mut run =
+        RehearsalRun { context, zookeeper, connector, cluster_summary: seen, alive, report, begun: Instant::now() };
+    let result = run.run_all().await;
     drop(candidate);
-    played?;
-    play.report.peak_resident_bytes = peak_resident_bytes();
-    Ok(play.report)
+    result?;
+    run.report.peak_resident_bytes = peak_resident_bytes();
+    Ok(run.report)
 }
 
 struct RehearsalRun<'a> {
@@ -122,11 +115,11 @@ struct RehearsalRun<'a> {
 
 impl RehearsalRun<'_> {
     async fn run_all(&mut self) -> Result<(), Failure> {
-        let played = match self.migrate_and_roll_back().await {
+        let result = match self.migrate_and_roll_back().await {
             Ok(before) => self.migrate_again(&before).await,
             Err(failure) => Err(failure),
         };
-        played.map_err(|failure| match self.report.acts.last() {
+        result.map_err(|failure| match self.report.acts.last() {
             None => failure,
             Some(last) => failure.while_doing(format!("the rehearsal stopped after this act: {}", last.act)),
         })
@@ -357,8 +350,8 @@ mod on_files {
         settings.password_encoder = Some(PasswordEncoderSettings::new(secret));
         let folder = tempfile::tempdir().unwrap();
         let metadata_version = MetadataVersion::LATEST_PRODUCTION;
-        let stage = RehearsalContext { settings, metadata_version, folder: folder.path(), on_act: &|_| {} };
-        rehearse(backup, stage).await
+        let context = RehearsalContext { settings, metadata_version, folder: folder.path(), on_act: &|_| {} };
+        rehearse(backup, context).await
     }
 
     #[tokio::test]

@@ -35,7 +35,7 @@ pub fn page(report: &MigrationReport) -> String {
             @if let Some(zookeeper) = zookeeper { ", ZooKeeper " code { (zookeeper) } }
             ", " (made)
         }
-        (verdict(report, begun))
+        (render_headline(report, begun))
         @if let Some(migration) = begun {
             (account(migration))
             (render_audit_log(report))
@@ -85,7 +85,7 @@ fn wrap_in_document(title: &str, body: &Markup) -> String {
 }
 
 /// What a reader must know if this is all that is read.
-fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
+fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
     let groups = group_findings(&report.findings);
     let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
     let blockers = count(Severity::Blocker);
@@ -103,7 +103,7 @@ fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup
         (None, _, 1..) => format!(" Also below: {}.", counted(warnings, "warning")),
         _ => String::new(),
     };
-    html! { div.verdict.stop[stop] { (text) (also) } }
+    html! { div.headline.stop[stop] { (text) (also) } }
 }
 
 /// How far a migration is, in a sentence.

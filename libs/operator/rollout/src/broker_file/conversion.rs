@@ -74,7 +74,7 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
     if keys.is_empty() {
         return None;
     }
-    let what = format!("{} was edited, but no longer counts: {keys}", unused.location);
+    let what = format!("{} was edited, but the broker no longer reads it: {keys}", unused.location);
     Some(Failure::blocked(what).with_code(MessageCode::EditIgnored).next(remedy))
 }
 

@@ -18,7 +18,7 @@ pub struct ZooKeeperState {
     pub registered: BTreeSet<NodeId>,
 }
 
-/// Whether a cluster under its own controller can spare a broker.
+/// Whether a cluster under its own controller can have a broker restarted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZooKeeperHealth {
     /// The brokers that are in `/brokers/ids`, or have replicas.

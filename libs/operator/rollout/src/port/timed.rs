@@ -12,8 +12,8 @@ use tokio::time::{Instant, timeout_at};
 use super::OperatorConsole;
 use crate::waits::{FIRST_REPORT_DELAY, REPORT_INTERVAL};
 
-/// For a look at a machine, or a question. A login with ssh can be slow.
-pub(crate) const LOOK: Duration = Duration::from_secs(60);
+/// For reading a machine's state, or for a query. A login with ssh can be slow.
+pub(crate) const QUERY: Duration = Duration::from_secs(60);
 /// For work on a machine, which may start Java several times or copy the program.
 pub(crate) const WORK: Duration = Duration::from_secs(600);
 /// For work that grows with the cluster, such as the comparison of every znode.
@@ -61,11 +61,13 @@ impl<'a, P: ?Sized> TimedPort<'a, P> {
             }
             let time = format_duration(waited);
             if waited >= limit {
-                return Err(Failure::failed(format!("{what} has not ended after {time}"))
-                    .why("the machine or the connection to it may hang; any change that it has begun goes on")
+                return Err(Failure::failed(format!("timed out after {time} while waiting for {what}"))
+                    .why(
+                        "the machine or the connection to it may be hanging; a change that has already begun continues",
+                    )
                     .next("check the machine and the connection, then run the same command again"));
             }
-            self.console.print_event(&format!("waiting: {what} has taken {time} so far"));
+            self.console.print_event(&format!("still waiting for {what} ({time})"));
             self.console.announce(MessageCode::Waiting.name());
             waited = (waited + REPORT_INTERVAL).min(limit);
         }

@@ -32,7 +32,7 @@ use crate::Rollout;
 use crate::waits::WaitTracker;
 use crate::wording::too_few_replicas;
 
-/// The pause between two looks is at least `PAUSE`, and `PAUSE_FACTOR` times as long as the last look, because the
+/// The pause between two polls is at least `PAUSE`, and `PAUSE_FACTOR` times as long as the last poll, because the
 /// controller may have to go through many partitions for each.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_FACTOR: u32 = 10;
@@ -65,7 +65,7 @@ impl RollGoal {
     }
 }
 
-/// Who is the cluster's controller during a roll, and therefore knows whether it can spare a broker.
+/// Who is the cluster's controller during a roll, and therefore knows whether it can have a broker restarted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RollAuthority {
     OurControllers,
@@ -169,7 +169,7 @@ impl<'a> BrokerRoll<'a> {
         let mut failing_since = None;
         loop {
             let began = Instant::now();
-            let view = watch.look_at_cluster().await;
+            let view = watch.poll_cluster().await;
             let pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE, PAUSE_MAX);
 
             let progress = match view {
@@ -203,7 +203,10 @@ impl<'a> BrokerRoll<'a> {
             RollStep::Done => return Ok(StepOutcome::Done),
             RollStep::Stop => return Err(watch.describe_interruption()),
             RollStep::Stuck(reasons) => {
-                return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
+                return Err(too_few_replicas(
+                    "restarting any remaining broker would make partitions unavailable",
+                    reasons,
+                ));
             }
             RollStep::Wait(reasons) => return Ok(StepOutcome::HeldUp(watch.explain_wait(&reasons))),
             RollStep::Restart(ids) => ids,
@@ -229,7 +232,7 @@ impl<'a> BrokerRoll<'a> {
         Ok(StepOutcome::HeldUp(failure))
     }
 
-    /// Returns the failure of a look as something to wait for, unless waiting can't help.
+    /// Returns the failure of a poll as something to wait for, unless waiting can't help.
     async fn tolerate_outage(&self, failure: Failure) -> Result<Failure, Failure> {
         if failure.exit() == ExitStatus::Usage || self.rollout.is_interrupted() {
             return Err(failure);

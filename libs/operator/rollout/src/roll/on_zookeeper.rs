@@ -191,7 +191,7 @@ pub(crate) fn list_needs(
             Err(failure) => {
                 let failure = failure
                     .clone()
-                    .while_doing(format!("broker {id} can't be seen"))
+                    .while_doing(format!("broker {id} can't be inspected"))
                     .next(advise_on_absent_broker(*id));
                 if goal.is_backwards() {
                     return Err(failure.next(advise_on_leaving_behind([id])));

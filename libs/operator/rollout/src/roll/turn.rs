@@ -16,7 +16,7 @@ use super::watch::{ClusterView, RollWatch};
 use super::{BrokerRoll, RollAuthority, RollGoal};
 use crate::broker_file::derive_returned_file;
 use crate::context::for_each_broker;
-use crate::port::timed::{LOOK, TimedPort, WORK};
+use crate::port::timed::{QUERY, TimedPort, WORK};
 use crate::port::{BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget};
 use crate::wording::{
     advise_on_absent_broker, advise_on_retirement, name_brokers, name_brokers_with_verb, refuse_all, too_few_replicas,
@@ -52,7 +52,7 @@ impl<'a> BrokerRoll<'a> {
     /// is. Returns what the operator should know.
     ///
     /// # Errors
-    /// The controllers are not ready for restarts, or some brokers would not start in KRaft mode or can't be spared:
+    /// The controllers are not ready for restarts, or some brokers would not start in KRaft mode or can't be stopped safely:
     /// all are listed.
     pub(crate) async fn check_kraft_mode(&mut self) -> Result<Vec<String>, Failure> {
         let report = self.rollout.assess_roll(&self.rollout.options.restarts).await?;
@@ -94,7 +94,10 @@ impl<'a> BrokerRoll<'a> {
         let report = self.rollout.assess_roll(&self.question).await?;
         let unavailable = report.list_unavailable(|id| due.contains(&id));
         if !unavailable.is_empty() {
-            return Err(too_few_replicas("no broker was restarted, because some can't be spared", unavailable));
+            return Err(too_few_replicas(
+                "no broker was restarted, because restarting some of them would make partitions unavailable",
+                unavailable,
+            ));
         }
 
         let mut lines: Vec<_> =
@@ -128,7 +131,9 @@ impl<'a> BrokerRoll<'a> {
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         self.rollout
             .leader
-            .call(format!("the controller's look at broker {id}"), 2 * LOOK, |port| port.record_baseline(id))
+            .call(format!("the controller to record the listeners and end offsets of broker {id}"), 2 * QUERY, |port| {
+                port.record_baseline(id)
+            })
             .await
     }
 
@@ -234,7 +239,7 @@ impl<'a> BrokerRoll<'a> {
         match self.request_permit(ids).await {
             Ok(asked) => Ok(Some(PermittedTurn { switches, stop_by: asked + STOP_WITHIN })),
             Err(failure) => {
-                // It may have been granted all the same, and would then be renewed without another look at the cluster.
+                // It may have been granted all the same, and would then be renewed without another check of the cluster.
                 if watch.are_restarts_visible() {
                     self.return_permits().await;
                 }
@@ -325,7 +330,7 @@ impl<'a> BrokerRoll<'a> {
             }
         }
 
-        refuse_all(Failure::failed(format!("the restart of {} has not succeeded", name_brokers(&ids))), &failures)?;
+        refuse_all(Failure::failed(format!("the restart of {} failed", name_brokers(&ids))), &failures)?;
         if is_left_to_operator {
             return Err(describe_operators_turn());
         }

@@ -16,11 +16,11 @@ pub(crate) enum WaitReason {
     Cluster(RollObstacle),
     /// It has no verdict on the clients yet.
     Clients(AwaitedEvidence),
-    /// A cluster under its own controller can't spare a broker.
+    /// A cluster under its own controller can't have a broker restarted now.
     Health(HealthObstacle),
     /// This broker is in `/brokers/ids`, and does not answer.
     Silent(NodeId),
-    /// Too few looks in a row have found everything in sync.
+    /// Too few polls in a row have found everything in sync.
     JustInSync,
     /// This restarted broker is still away.
     NotInKraftMode(NodeId),
@@ -40,7 +40,7 @@ pub(crate) enum WaitReason {
     PermitHeld { broker: NodeId, holder: String },
     /// The servers dictate that this broker is next, and it must not be stopped now.
     NextInLineNeeded(NodeId),
-    /// A look at a machine has failed.
+    /// A machine could not be read.
     Unseen(Failure),
 }
 
@@ -65,11 +65,11 @@ impl fmt::Display for WaitReason {
             Self::StartUnsafe => f.write_str("a broker can't be started in KRaft mode yet"),
             Self::Starting(id) => write!(f, "broker {id} is starting in KRaft mode"),
             Self::NotBackOnZooKeeper(id) => write!(f, "broker {id} is not back in ZooKeeper mode yet"),
-            Self::Switching(id) => write!(f, "an earlier restart of broker {id} is still at work on its machine"),
+            Self::Switching(id) => write!(f, "an earlier restart of broker {id} is still in progress on its machine"),
             Self::PermitHeld { broker, holder } => {
                 write!(f, "{holder} restarts broker {broker}; if that run was killed, its permit will expire")
             }
-            Self::NextInLineNeeded(id) => write!(f, "{}, which can't be spared now", describe_order(*id)),
+            Self::NextInLineNeeded(id) => write!(f, "{}, which can't be stopped safely now", describe_order(*id)),
             Self::Unseen(failure) => write!(f, "{failure}"),
         }
     }
@@ -103,14 +103,14 @@ mod tests {
             (StartUnsafe, "a broker can't be started in KRaft mode yet"),
             (Starting(id), "broker 1 is starting in KRaft mode"),
             (NotBackOnZooKeeper(id), "broker 1 is not back in ZooKeeper mode yet"),
-            (Switching(id), "an earlier restart of broker 1 is still at work on its machine"),
+            (Switching(id), "an earlier restart of broker 1 is still in progress on its machine"),
             (
                 PermitHeld { broker: id, holder: "zoe".to_owned() },
                 "zoe restarts broker 1; if that run was killed, its permit will expire",
             ),
             (
                 NextInLineNeeded(id),
-                "a StatefulSet changes its pods in their order, and broker 1 is next, which can't be spared now",
+                "a StatefulSet changes its pods in their order, and broker 1 is next, which can't be stopped safely now",
             ),
             (Unseen(Failure::failed("no route")), "no route"),
         ] {

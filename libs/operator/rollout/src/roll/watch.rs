@@ -17,7 +17,7 @@ use super::wait_reason::{WaitReason, describe_order};
 use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward};
 use crate::pending::awaits_operator;
 use crate::port::BrokerState;
-use crate::port::timed::LOOK;
+use crate::port::timed::QUERY;
 use crate::survey::BrokerStates;
 use crate::wording::{
     advise_on_absent_broker, advise_on_leaving_behind, advise_on_replaced_file, advise_on_retirement, find_objection,
@@ -32,7 +32,7 @@ const LAUNCH_TIMEOUT: Duration = Duration::from_secs(60);
 /// 40 s, by default.
 const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(90);
 /// A broker that was killed stays in the ISRs in ZooKeeper until the controller has reacted to the end of its session.
-const CALM_LOOKS_REQUIRED: u32 = 3;
+const CALM_POLLS_REQUIRED: u32 = 3;
 
 /// What the [`RollAuthority`] says.
 pub(super) enum ClusterView {
@@ -45,7 +45,7 @@ pub(super) enum ClusterView {
 pub(super) struct RollWatch<'a> {
     roll: &'a BrokerRoll<'a>,
     members: ClusterMembers,
-    calm_looks: u32,
+    calm_polls: u32,
     pub(super) machines: BrokerStates,
     machines_read: Instant,
     /// Brokers that another run may be restarting, each with the reason to think so.
@@ -78,7 +78,7 @@ impl<'a> RollWatch<'a> {
         Self {
             roll,
             members: ClusterMembers::default(),
-            calm_looks: 0,
+            calm_polls: 0,
             machines: BrokerStates::new(),
             machines_read: now,
             busy: BTreeMap::new(),
@@ -103,7 +103,7 @@ impl<'a> RollWatch<'a> {
         }
         self.awaited.extend(ids);
         self.launched = None;
-        self.calm_looks = 0;
+        self.calm_polls = 0;
     }
 
     pub(super) fn has_same_file(&self, id: NodeId, state: &BrokerState) -> bool {
@@ -124,7 +124,7 @@ impl<'a> RollWatch<'a> {
         self.awaited.iter().all(|id| self.launched.is_some() && !self.members.is_serving(*id))
     }
 
-    pub(super) async fn look_at_cluster(&mut self) -> Result<ClusterView, Failure> {
+    pub(super) async fn poll_cluster(&mut self) -> Result<ClusterView, Failure> {
         let BrokerRoll { rollout, question, goal, authority, .. } = self.roll;
         // Forwards, replicas that are out of sync are always waited for.
         let accepted = if goal.is_backwards() { &question.accepted } else { &AcceptedFindings::default() };
@@ -135,15 +135,15 @@ impl<'a> RollWatch<'a> {
         }
         let health = rollout.read_health().await?;
         self.members = ClusterMembers::of_health(&health, accepted);
-        self.calm_looks = if self.members.obstacles.is_empty() { self.calm_looks + 1 } else { 0 };
-        if (1..CALM_LOOKS_REQUIRED).contains(&self.calm_looks) {
+        self.calm_polls = if self.members.obstacles.is_empty() { self.calm_polls + 1 } else { 0 };
+        if (1..CALM_POLLS_REQUIRED).contains(&self.calm_polls) {
             self.members.obstacles.push(WaitReason::JustInSync);
         }
         Ok(ClusterView::ZooKeeper)
     }
 
     /// The machines are read after the cluster, so that a switch whose permit has expired is seen there.
-    async fn look_at_machines(&mut self, view: &ClusterView) {
+    async fn poll_machines(&mut self, view: &ClusterView) {
         let BrokerRoll { rollout, holder, .. } = self.roll;
         let mut brokers = BTreeSet::from_iter(rollout.brokers.call_locally(|port| port.list_brokers()));
         let mut permits_of_others = BTreeMap::new();
@@ -190,7 +190,7 @@ impl<'a> RollWatch<'a> {
         }
         match self.machines.get(&id) {
             Some(Ok(state)) => !state.is_running || !self.members.is_serving(id),
-            // A machine that is off makes each look slow, so it is only tried again if the roll can't do without it.
+            // A machine that is off makes each poll slow, so it is only tried again if the roll can't do without it.
             Some(Err(_)) | None => self.needs_machine(id),
         }
     }
@@ -235,7 +235,7 @@ impl<'a> RollWatch<'a> {
             self.warn_of_new_certificates(report);
         }
 
-        self.look_at_machines(view).await;
+        self.poll_machines(view).await;
         if !self.awaited.is_empty() && self.are_back(view)? {
             self.announce_return(view);
             self.roll.return_permits().await;
@@ -299,7 +299,7 @@ impl<'a> RollWatch<'a> {
         let BrokerRoll { rollout, question, goal, .. } = self.roll;
         let next = match rollout
             .brokers
-            .call("the look at the order of the brokers", LOOK, |port| port.find_next_in_line(question.direction))
+            .call("the brokers' restart order", QUERY, |port| port.find_next_in_line(question.direction))
             .await
         {
             Ok(Some(next)) => next,
@@ -322,7 +322,7 @@ impl<'a> RollWatch<'a> {
     }
 
     /// Lets no further broker be stopped, and the roll not succeed, unless those in KRaft mode run and serve as they did. An
-    /// earlier look may have seen one while it was starting, so only a new one counts.
+    /// earlier poll may have seen one while it was starting, so only a new one counts.
     async fn inspect_migrated(&mut self, step: RollStep, report: &RollReport) -> Result<RollStep, Failure> {
         let stops_a_broker =
             matches!(&step, RollStep::Restart(ids) if ids.iter().any(|id| self.members.is_serving(*id)));
@@ -420,7 +420,7 @@ impl<'a> RollWatch<'a> {
             };
             let has_not_come_up = is_overdue && !is_running && !self.members.is_serving(*id);
             if *has_failed || has_not_come_up {
-                let failure = Failure::failed(format!("broker {id} has ended after its restart"))
+                let failure = Failure::failed(format!("broker {id} exited after its restart"))
                     .why(journal.as_deref().unwrap_or("it has no process; its own log has the reason"))
                     .next(format!("fix that, in {location} if it is about a setting, then run the same command again"))
                     .next(advise_on_retirement(*id));
@@ -469,7 +469,7 @@ impl<'a> RollWatch<'a> {
         self.machines.keys().copied().filter(|id| !self.members.is_serving(*id)).collect()
     }
 
-    /// The reasons of a wait, with the ways on if it does not end.
+    /// The reasons of a wait, with the next steps if it does not end.
     pub(super) fn explain_wait(&self, reasons: &[WaitReason]) -> Failure {
         let mut sentences: Vec<_> = reasons.iter().map(ToString::to_string).collect();
         if self.roll.goal == RollGoal::Kraft {

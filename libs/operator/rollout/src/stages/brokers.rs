@@ -14,7 +14,7 @@ use metadata_core::message_code::MessageCode;
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};
 use crate::port::BrokerState;
-use crate::port::timed::LOOK;
+use crate::port::timed::QUERY;
 use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, MemberMode, list_needs};
 use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
 use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
@@ -190,7 +190,7 @@ async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> 
     if !permitted.iter().any(is_untouched) {
         return Ok(());
     }
-    rollout.leader.call("the return of the permit", LOOK, |port| port.return_permits(&own)).await
+    rollout.leader.call("the return of the permit", QUERY, |port| port.return_permits(&own)).await
 }
 
 /// Whether the stage has nothing to wait for at this broker, beyond the obstacles of the roll.

@@ -94,7 +94,7 @@ impl MigrationStage for FinalizeStage {
 
 impl Rollout<'_> {
     async fn check_source(&self) -> Result<(), Failure> {
-        self.brokers.call("the look at your manifests", WORK, |port| port.check_source()).await
+        self.brokers.call("the check of your manifests", WORK, |port| port.check_source()).await
     }
 
     /// What was accepted for a rollback must not let the migration end without a broker.
@@ -102,7 +102,7 @@ impl Rollout<'_> {
         self.accepted().without(diagnostics::Code::BrokerLeftBehind)
     }
 
-    /// The last look at the brokers' machines. Then the old release is locked out of their data, because from the
+    /// The last check of the brokers' machines. Then the old release is locked out of their data, because from the
     /// finalization on ZooKeeper's metadata is outdated.
     ///
     /// # Errors
@@ -116,7 +116,7 @@ impl Rollout<'_> {
         self.keep_last_roll_call().await?;
         let lock_out = async |id| {
             self.brokers
-                .call(format!("the marking of the log directories of broker {id}"), WORK, |port| {
+                .call(format!("the log directories of broker {id} to be marked as KRaft-only"), WORK, |port| {
                     port.lock_out_zookeeper_mode(id)
                 })
                 .await
@@ -130,11 +130,11 @@ impl Rollout<'_> {
     /// For the stages after this one, which have no roll that would wait for a broker.
     pub(super) async fn wait_for_brokers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let mut waits = WaitTracker::begin(Instant::now());
-        let mut verdict = survey.require_brokers_in_kraft_mode();
-        while let Err(obstacle) = verdict {
+        let mut readiness = survey.require_brokers_in_kraft_mode();
+        while let Err(obstacle) = readiness {
             self.keep_waiting(&mut waits, obstacle, self.options.within)?;
             sleep(5 * POLL_INTERVAL).await;
-            verdict = self.survey().await.require_brokers_in_kraft_mode();
+            readiness = self.survey().await.require_brokers_in_kraft_mode();
         }
         Ok(())
     }

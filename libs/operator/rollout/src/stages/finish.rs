@@ -88,11 +88,13 @@ impl MigrationStage for FinishStage {
 
         rollout.tidy_up_brokers(survey).await?;
         let page =
-            rollout.cluster.call("the copying of the installation", WORK, |port| port.save_installation()).await?;
+            rollout.cluster.call("the copy of the installed files", WORK, |port| port.save_installation()).await?;
         rollout.console.print_event(&format!("wrote {page}, the runbook: read it before you run your own tools again"));
 
         let removals = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
-            rollout.controllers.call(format!("the removal from {host}"), WORK, |port| port.remove_beside_kafka(*id))
+            rollout
+                .controllers
+                .call(format!("the removal of zk2kraft from {host}"), WORK, |port| port.remove_beside_kafka(*id))
         });
         let removed = change_in_turn(removals).await;
         if removed.is_ok() {

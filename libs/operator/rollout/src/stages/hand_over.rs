@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{MigrationStage, StageName, StageResult};
 use crate::pending::{change_together, combine_changes};
 use crate::port::DataDirState::{Absent, KafkaInCharge, KafkaStarted, Ours, RolledBack};
-use crate::port::timed::{LOOK, WORK};
+use crate::port::timed::{QUERY, WORK};
 use crate::survey::SurveyedMachine;
 use crate::waits::POLL_INTERVAL;
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
@@ -99,7 +99,7 @@ impl Rollout<'_> {
     /// The release that all controllers' machines have.
     pub(super) async fn find_release(&self, survey: &ControllerSurvey) -> Result<KafkaRelease, Failure> {
         let read = survey.machines.iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the look at {host}"), LOOK, |port| port.read_release(*id))
+            self.controllers.call(format!("the version of Kafka on {host}"), QUERY, |port| port.read_release(*id))
         });
         let mut releases = BTreeSet::from_iter(try_join_all(read).await?);
         if releases.len() == 1
@@ -136,7 +136,7 @@ impl Rollout<'_> {
         partitions: u64,
     ) -> Result<(), Failure> {
         self.controllers
-            .call(format!("the preparation of Kafka on {host}"), 2 * LOOK, |port| port.prepare_kafka(*id, partitions))
+            .call(format!("the preparation of Kafka on {host}"), 2 * QUERY, |port| port.prepare_kafka(*id, partitions))
             .await
     }
 
@@ -146,7 +146,7 @@ impl Rollout<'_> {
         within: Duration,
     ) -> Result<bool, Failure> {
         self.controllers
-            .call(format!("the start of Kafka on {host}"), within + 2 * LOOK, |port| port.start_kafka(*id, within))
+            .call(format!("the start of Kafka on {host}"), within + 2 * QUERY, |port| port.start_kafka(*id, within))
             .await
     }
 
@@ -174,7 +174,7 @@ impl Rollout<'_> {
                 // Those that were left behind need not be waited for. A failure shows again when the next step starts
                 // them.
                 if timeout(STRAGGLER_TIMEOUT, starts).await.is_err() {
-                    self.console.print_event("not every machine has started Kafka's controller: looking at them again");
+                    self.console.print_event("not every machine has started Kafka's controller: checking them again");
                 }
                 answer.map(drop)
             }
@@ -208,7 +208,7 @@ impl Rollout<'_> {
             let what = format!("the hand-over on {}", machine.host);
             // It is refused until Kafka's controllers, which may just have been launched, have a leader.
             while let Err(failure) =
-                self.controllers.call(&what, 2 * LOOK, |port| port.hand_over_left_behind(machine.id)).await
+                self.controllers.call(&what, 2 * QUERY, |port| port.hand_over_left_behind(machine.id)).await
             {
                 if failure.exit() != ExitStatus::Blocked || Instant::now() > deadline {
                     return Err(failure);

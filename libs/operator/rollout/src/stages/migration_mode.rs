@@ -108,7 +108,10 @@ async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usi
         rollout.check_cluster().await?;
     }
     if !health.too_few_replicas.is_empty() {
-        return Err(too_few_replicas("no broker was restarted, because some can't be spared", health.too_few_replicas));
+        return Err(too_few_replicas(
+            "no broker was restarted, because restarting some of them would make partitions unavailable",
+            health.too_few_replicas,
+        ));
     }
     Ok(needs.iter().filter(|(_, need)| need.takes_a_switch()).count())
 }

@@ -37,7 +37,7 @@ impl MigrationStage for TakeoverStage {
         let text = if is_under_way(&survey.controllers) {
             "under way"
         } else if survey.route.uses_migration_mode {
-            "follows by itself"
+            "follows automatically"
         } else {
             "asks first"
         };
@@ -92,7 +92,7 @@ impl MigrationStage for TakeoverStage {
             }
             Ok(report) => {
                 rollout.console.print_event(&format!(
-                    "{} worked with the new controllers, and have their own one again",
+                    "{} worked with the new controllers, and a broker is the controller again",
                     counted(report.brokers.len(), "broker")
                 ));
                 if let Some(warning) = describe_kept_topics(report.marked_for_deletion.iter()) {

@@ -1,4 +1,4 @@
-//! One look at ZooKeeper, the controllers and the brokers' machines. Every stage, screen and last line follows from
+//! One reading of ZooKeeper, the controllers and the brokers' machines. Every stage, screen and last line follows from
 //! one.
 
 mod controllers;
@@ -17,7 +17,7 @@ use metadata_core::message_code::MessageCode;
 pub use self::controllers::ControllerSurvey;
 pub(crate) use self::controllers::SurveyedMachine;
 use crate::context::for_each_broker;
-use crate::port::timed::{LOOK, WORK};
+use crate::port::timed::{QUERY, WORK};
 use crate::port::{BrokerState, DataDirState, ZooKeeperHealth, ZooKeeperState};
 use crate::wording::{
     advise_on_absent_broker, advise_on_replaced_file, advise_on_retirement, find_objection, refuse_all,
@@ -77,7 +77,7 @@ impl ClusterSurvey {
     /// Checks that a broker, one of our controllers or one of Kafka's was seen in charge.
     ///
     /// # Errors
-    /// None was, with the reason and the way on.
+    /// None was, with the reason and the next step.
     pub fn require_controller(&self) -> Result<(), Failure> {
         let controllers = &self.controllers;
         let lack = Failure::failed("the cluster has no controller, so no partition gets a new leader");
@@ -102,9 +102,11 @@ impl ClusterSurvey {
             _ if !has_migration => Err(lack.why("no broker has that role in ZooKeeper").next("start a broker")),
             Some(status) if !status.sealed => Ok(()),
             Some(status) => Err(lack.whys(status.reason.clone()).next(start)),
-            None if controllers.is_finalized() => Err(lack.why("none of ours was seen to lead").next(start)),
+            None if controllers.is_finalized() => {
+                Err(lack.why("none of zk2kraft's controllers is known to be active").next(start))
+            }
             None => Err(lack
-                .why("none of ours was seen to lead")
+                .why("none of zk2kraft's controllers is known to be active")
                 .next("start the machines that are down, then run `zk2kraft migrate --until controllers`")),
         }
     }
@@ -119,7 +121,7 @@ impl ClusterSurvey {
             let absent = |failure: Failure| Some(failure.next(advise_on_absent_broker(*id)));
             let is_in_cluster = modes.as_ref().is_none_or(|modes| modes.get(*id) == Some(RegisteredMode::InKraftMode));
             match state {
-                Err(failure) => absent(failure.clone().while_doing(format!("broker {id} can't be seen"))),
+                Err(failure) => absent(failure.clone().while_doing(format!("broker {id} can't be inspected"))),
                 Ok(state) if !state.file.is_for_kraft_mode() => {
                     let elsewhere = || {
                         format!(
@@ -171,7 +173,7 @@ impl Rollout<'_> {
             Some(leader) if is_open && has_taken_over && !leader.sealed => Some(leader.direction),
             _ => None,
         };
-        let accepted = self.list_accepted_for_looks();
+        let accepted = self.list_accepted_for_queries();
         let question = direction.map(|direction| RollQuestion { direction, accepted, ..RollQuestion::default() });
         let needs_health = self.route.uses_migration_mode && !has_taken_over;
 
@@ -196,19 +198,22 @@ impl Rollout<'_> {
         ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers }
     }
 
-    /// The controller would remember these two, and a look changes nothing.
-    pub(crate) fn list_accepted_for_looks(&self) -> AcceptedFindings {
+    /// The controller would remember these two, and a query must change nothing.
+    pub(crate) fn list_accepted_for_queries(&self) -> AcceptedFindings {
         self.accepted().without(Code::MessagesLost).without(Code::ListenerChanged)
     }
 
     /// The part of a survey that is cheap enough to be polled.
     pub async fn survey_controllers(&self) -> ControllerSurvey {
-        let look = async |(id, host): (NodeId, String)| {
-            let state = self.controllers.call(format!("the look at {host}"), LOOK, |port| port.read_state(id)).await;
+        let read = async |(id, host): (NodeId, String)| {
+            let state = self
+                .controllers
+                .call(format!("controller {id}'s host {host}"), QUERY, |port| port.read_state(id))
+                .await;
             SurveyedMachine { id, host, state }
         };
         let listed = self.controllers.call_locally(|port| port.list_controllers());
-        ControllerSurvey { machines: join_all(listed.into_iter().map(look)).await }
+        ControllerSurvey { machines: join_all(listed.into_iter().map(read)).await }
     }
 
     async fn read_modes(&self, controllers: &ControllerSurvey) -> Option<Result<BrokerModes, Failure>> {
@@ -219,11 +224,11 @@ impl Rollout<'_> {
             state.data_dir == DataDirState::KafkaInCharge && state.has_program && state.has_files_set_aside
         });
         let SurveyedMachine { id, host, .. } = readable.first()?;
-        Some(self.controllers.call(format!("the look at the log on {host}"), WORK, |port| port.read_brokers(*id)).await)
+        Some(self.controllers.call(format!("the metadata log on {host}"), WORK, |port| port.read_brokers(*id)).await)
     }
 
     pub(crate) async fn read_broker(&self, id: NodeId) -> Result<BrokerState, Failure> {
-        self.brokers.call(format!("the look at the machine of broker {id}"), LOOK, |port| port.read_state(id)).await
+        self.brokers.call(format!("broker {id}'s host"), QUERY, |port| port.read_state(id)).await
     }
 
     pub(crate) async fn read_brokers(&self, ids: impl IntoIterator<Item = NodeId>) -> BrokerStates {
@@ -231,14 +236,14 @@ impl Rollout<'_> {
     }
 
     pub(crate) async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
-        self.cluster.call("the look at ZooKeeper", LOOK, |port| port.read_zookeeper()).await
+        self.cluster.call("ZooKeeper", QUERY, |port| port.read_zookeeper()).await
     }
 
     pub(crate) async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
-        self.cluster.call("the look at the partitions", WORK, |port| port.read_health()).await
+        self.cluster.call("the state of the partitions", WORK, |port| port.read_health()).await
     }
 
     pub(crate) async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        self.leader.call("the question to the active controller", 2 * LOOK, |port| port.assess_roll(question)).await
+        self.leader.call("the active controller", 2 * QUERY, |port| port.assess_roll(question)).await
     }
 }

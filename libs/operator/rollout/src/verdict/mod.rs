@@ -103,7 +103,7 @@ impl Rollout<'_> {
     }
 
     async fn take_last_roll_call(&self) -> Result<RollCall, Failure> {
-        let question = RollQuestion { accepted: self.list_accepted_for_looks(), ..RollQuestion::default() };
+        let question = RollQuestion { accepted: self.list_accepted_for_queries(), ..RollQuestion::default() };
         let (report, controllers) = join(self.assess_roll(&question), self.survey_controllers()).await;
         let report = report?;
         report.clients.check()?;
@@ -216,7 +216,9 @@ impl Rollout<'_> {
     }
 
     pub(crate) async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
-        self.brokers.call(format!("the look at the clients of broker {id}"), WORK, |port| port.read_clients(id)).await
+        self.brokers
+            .call(format!("the client metrics and log of broker {id}"), WORK, |port| port.read_clients(id))
+            .await
     }
 
     /// Reads these brokers, and again for as long as one of their errors may be frequent.
@@ -301,7 +303,8 @@ impl Rollout<'_> {
             }
             if pause > READ_AGAIN_AFTER[0] {
                 let kinds = Vec::from_iter(suspects.keys().cloned()).join(", ");
-                self.console.print_event(&format!("waiting: whether broker {id} keeps answering {kinds}"));
+                self.console
+                    .print_event(&format!("waiting to see whether broker {id} keeps returning these errors: {kinds}"));
             }
             // A reading takes seconds, and they count, because only the time between two readings matters.
             sleep_until(read_at + pause).await;

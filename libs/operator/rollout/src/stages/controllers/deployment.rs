@@ -8,7 +8,7 @@ use metadata_core::message_code::MessageCode;
 use super::lockout::refuse_lockout;
 use super::startup::BEGIN_ANEW;
 use crate::pending::change_together;
-use crate::port::timed::{LOOK, WORK};
+use crate::port::timed::{QUERY, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
 use crate::survey::SurveyedMachine;
 use crate::wording::GO_BACK_BY_HAND;
@@ -94,7 +94,9 @@ impl Rollout<'_> {
                 )
                 .await?;
             for SurveyedMachine { id, .. } in lost.into_iter().filter(|machine| now.find_member(machine.id).is_some()) {
-                self.leader.call(format!("the removal of voter {id}"), 2 * LOOK, |port| port.remove_voter(*id)).await?;
+                self.leader
+                    .call(format!("the removal of voter {id}"), 2 * QUERY, |port| port.remove_voter(*id))
+                    .await?;
             }
         }
 
@@ -114,7 +116,7 @@ impl Rollout<'_> {
         for (machine, files) in
             in_turn.iter().chain(&at_once).filter(|(machine, _)| machine.data_dir() == Some(DataDirState::Ours))
         {
-            self.console.print(&format!("{} has another {}", machine.host, files.paths.join(", ")));
+            self.console.print(&format!("{} has outdated files: {}", machine.host, files.paths.join(", ")));
         }
         if !in_turn.is_empty() {
             self.confirm(
@@ -133,7 +135,7 @@ impl Rollout<'_> {
 
     pub(crate) async fn save_setup(&self, machines: &[&SurveyedMachine]) -> Result<(), Failure> {
         let save = machines.iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the copy of zk2kraft.toml to {host}"), LOOK, |port| port.save_setup(*id))
+            self.controllers.call(format!("the copy of zk2kraft.toml to {host}"), QUERY, |port| port.save_setup(*id))
         });
         change_together(save).await
     }
@@ -143,7 +145,7 @@ impl Rollout<'_> {
         SurveyedMachine { id, host, .. }: &SurveyedMachine,
     ) -> Result<OutdatedFiles, Failure> {
         self.controllers
-            .call(format!("the look at the files on {host}"), 2 * LOOK, |port| port.find_outdated(*id))
+            .call(format!("the comparison of the files on {host}"), 2 * QUERY, |port| port.find_outdated(*id))
             .await
     }
 
@@ -170,7 +172,7 @@ fn refuse_quorum_changes(survey: &ClusterSurvey, outdated: &[OutdatedFiles]) -> 
     let differing: Vec<_> = outdated.iter().filter(|files| !files.quorum_changes.is_empty()).collect();
     match differing.first() {
         Some(files) if 2 * differing.len() > outdated.len() && survey.has_migration()? => {
-            Err(Failure::blocked("this folder does not fit the controllers that are in charge, so no file was replaced")
+            Err(Failure::blocked("this folder's settings don't match those of the running controllers, so no file was replaced")
                 .whys(files.quorum_changes.iter().cloned())
                 .why("that can't change during a migration")
                 .next("undo that change, or run `zk2kraft init` as at first, in an empty folder: it rebuilds the folder from the controllers' machines"))

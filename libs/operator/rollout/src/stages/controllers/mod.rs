@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::pending::{change_in_turn, change_together};
-use crate::port::timed::{LOOK, WORK};
+use crate::port::timed::{QUERY, WORK};
 use crate::port::{BrokerState, DataDirState};
 use crate::survey::SurveyedMachine;
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
@@ -96,7 +96,9 @@ impl MigrationStage for ControllersStage {
             rollout.console.save_audit_log(&audit_log)?;
         }
         let removals = reachable.into_iter().map(|SurveyedMachine { id, host, .. }| {
-            rollout.controllers.call(format!("the removal from {host}"), WORK, |port| port.remove_everything(*id))
+            rollout
+                .controllers
+                .call(format!("the removal of zk2kraft from {host}"), WORK, |port| port.remove_everything(*id))
         });
         change_in_turn(removals).await
     }
@@ -106,7 +108,7 @@ impl Rollout<'_> {
     /// Who has asked the controllers for what, as lines of JSON.
     pub(super) async fn read_audit_logs(&self, survey: &ControllerSurvey) -> Result<Vec<u8>, Failure> {
         let read = survey.select(|_| true).into_iter().map(|SurveyedMachine { id, host, .. }| {
-            self.controllers.call(format!("the look at {host}"), LOOK, |port| port.read_audit_log(*id))
+            self.controllers.call(format!("the audit log on {host}"), QUERY, |port| port.read_audit_log(*id))
         });
         Ok(try_join_all(read).await?.concat())
     }

@@ -58,7 +58,9 @@ impl Rollout<'_> {
             let SurveyedMachine { id, host, .. } = machine;
             self.stop_controller(machine).await?;
             self.controllers
-                .call(format!("the restoration on {host}"), WORK, |port| port.restore(*id, &files.replaced))
+                .call(format!("the old files to be restored on {host}"), WORK, |port| {
+                    port.restore(*id, &files.replaced)
+                })
                 .await?;
             self.start_controllers().await?;
         }
@@ -78,7 +80,8 @@ impl Rollout<'_> {
 
     /// The brokers that are not fenced, and that the active controller hears and reaches.
     async fn list_working_brokers(&self, direction: RollDirection) -> Result<BTreeSet<NodeId>, Failure> {
-        let question = RollQuestion { direction, accepted: self.list_accepted_for_looks(), ..RollQuestion::default() };
+        let question =
+            RollQuestion { direction, accepted: self.list_accepted_for_queries(), ..RollQuestion::default() };
         let report = self.assess_roll(&question).await?;
         let controllers = self.survey_controllers().await;
         let leader = controllers.leader().ok_or_else(|| Failure::failed("no controller leads"))?;
@@ -106,7 +109,7 @@ impl Rollout<'_> {
                 Ok(working) => {
                     deadline = deadline.min(Instant::now() + BROKERS_HEARD_WITHIN);
                     let silent = Vec::from_iter(brokers.difference(&working).copied());
-                    Failure::failed(format!("the active controller does not hear {}", name_brokers(&silent)))
+                    Failure::failed(format!("the active controller has lost contact with {}", name_brokers(&silent)))
                 }
                 Err(failure) => failure,
             };

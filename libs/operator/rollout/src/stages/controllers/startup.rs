@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::pending::change_together;
 use crate::port::DataDirState;
-use crate::port::timed::{BULK_WORK, LOOK};
+use crate::port::timed::{BULK_WORK, QUERY};
 use crate::survey::SurveyedMachine;
 use crate::waits::WaitTracker;
 use crate::{ControllerSurvey, Rollout};
@@ -24,19 +24,19 @@ impl Rollout<'_> {
         &self,
         SurveyedMachine { id, host, .. }: &SurveyedMachine,
     ) -> Result<(), Failure> {
-        self.controllers.call(format!("the start of the controller on {host}"), 2 * LOOK, |port| port.start(*id)).await
+        self.controllers.call(format!("the start of the controller on {host}"), 2 * QUERY, |port| port.start(*id)).await
     }
 
     pub(crate) async fn stop_controller(
         &self,
         SurveyedMachine { id, host, .. }: &SurveyedMachine,
     ) -> Result<(), Failure> {
-        self.controllers.call(format!("the stop of the controller on {host}"), 2 * LOOK, |port| port.stop(*id)).await
+        self.controllers.call(format!("the stop of the controller on {host}"), 2 * QUERY, |port| port.stop(*id)).await
     }
 
     pub(crate) async fn read_journal(&self, SurveyedMachine { id, host, .. }: &SurveyedMachine) -> String {
         self.controllers
-            .call(format!("the look at {host}"), LOOK, |port| port.read_journal(*id))
+            .call(format!("the controller's output on {host}"), QUERY, |port| port.read_journal(*id))
             .await
             .unwrap_or_else(|failure| failure.to_string())
     }
@@ -165,7 +165,7 @@ impl Rollout<'_> {
 fn describe_unready_quorum(survey: &ControllerSurvey) -> Failure {
     let reasons = match survey.newest_status().and_then(|status| status.quorum.as_ref()) {
         Some(quorum) => quorum.describe_silent_members(),
-        None => vec!["none answers".to_owned()],
+        None => vec!["no controller responds".to_owned()],
     };
     Failure::failed("the controllers are not ready")
         .whys(reasons)
