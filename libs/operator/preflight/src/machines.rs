@@ -155,8 +155,8 @@ impl BrokerInspection<'_> {
         }
         let listener = &self.setup.file.brokers.inter_broker_listener;
         machine.faults.extend(find_changed_settings(id, host.config(), listener, self.facts, self.security).await);
-        // The machine's own findings name a leftover log, with its remedy.
 
+        // The machine's own findings name a leftover log, with its remedy.
         for dir in &mut dirs {
             dir.has_metadata_log = false;
         }

@@ -300,12 +300,8 @@ impl<'a> BrokerRoll<'a> {
         watch.note_stop(&ids);
         let run = async |id: NodeId, switch: &dyn PreparedSwitch| {
             let switch = TimedPort::new(switch, rollout.console);
-            (
-                id,
-                switch
-                    .call(format!("the restart of broker {id}"), rollout.options.within, |switch| switch.run(stop_by))
-                    .await,
-            )
+            let what = format!("the restart of broker {id}");
+            (id, switch.call(what, rollout.options.within, |switch| switch.run(stop_by)).await)
         };
         let mut failures = Vec::new();
         let mut is_left_to_operator = false;
