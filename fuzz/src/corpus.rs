@@ -58,7 +58,11 @@ mod tests {
     #[test]
     #[should_panic = "has allocated"]
     fn a_decoder_that_copies_every_prefix_fails() {
-        let decode = |input: &[u8]| (0..input.len()).for_each(|end| drop(std::hint::black_box(input[..end].to_vec())));
+        let decode = |input: &[u8]| {
+            for end in 0..input.len() {
+                drop(std::hint::black_box(input[..end].to_vec()));
+            }
+        };
         FuzzTarget { name: "quadratic", decode, seeds: Vec::new }.run(&[0; 8 << 10]);
     }
 }

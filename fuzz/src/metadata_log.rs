@@ -64,7 +64,9 @@ pub(crate) const BATCHES: FuzzTarget = FuzzTarget {
     decode: |input| {
         for bytes in [input, &seal(input)] {
             let records = RecordBatch::parse(bytes).into_iter().flat_map(|batch| batch.records()).flatten();
-            records.for_each(|record| drop(record.control()));
+            for record in records {
+                drop(record.control());
+            }
         }
     },
     seeds: captured_batches,

@@ -80,7 +80,9 @@ fn decode_tree(target: &str, input: &[u8]) {
         ImportContext { secret: Some(PasswordSecret::new(SECRET)), metadata_version: MetadataVersion::V3_9_IV0 };
     // If the log refused what the import accepts, `check` would pass and the copy would fail after the claim.
     if let Ok((records, _)) = import_tree(&tree, context) {
-        records.iter().try_for_each(|record| record.encode(&mut Vec::new())).expect("imported records can be written");
+        for record in records.iter() {
+            record.encode(&mut Vec::new()).expect("imported records can be written");
+        }
         MetadataDelta::new(&MetadataImage::empty()).replay_all(&records).expect("imported records can be replayed");
     }
 }

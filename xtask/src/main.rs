@@ -17,6 +17,8 @@ mod columns;
 mod dist;
 mod fuzz;
 mod outcome;
+#[cfg(test)]
+mod plain_code;
 mod suite;
 mod verb;
 

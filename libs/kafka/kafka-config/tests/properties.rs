@@ -86,8 +86,8 @@ proptest! {
     fn what_is_written_is_read_back(entries: Vec<(String, String)>) {
         let mut properties = Properties::new();
         for (key, value) in &entries {
-properties.set(key, value);
-}
+            properties.set(key, value);
+        }
         let text = properties.text();
         prop_assert!(text.is_ascii());
         prop_assert_eq!(Properties::from_latin1(text.as_bytes()).unwrap(), properties);

@@ -289,7 +289,7 @@ async fn leave_out_closed_listeners(
         if !addresses.is_empty() && pods.find_closed_ports(&addresses).await?.len() == addresses.len() {
             brokers.listeners.remove(&name);
             notes.push(format!(
-                "no pod can connect to the listener {name}, so the controllers will not stand in for it. If it has clients \
+                "no pod can connect to the listener {name}, so the controllers will not relay it. If it has clients \
                  outside, read docs/guides/kubernetes.md#limits"
             ));
         }

@@ -87,7 +87,7 @@ fn render_screen(
         _ if survey.direction() == RollDirection::Back => "GOING BACK: `zk2kraft rollback` finishes that",
         (_, Some(true)) => "can be undone",
         (_, Some(false)) => "can't be undone",
-        (_, None) => "no active controller, so the progress is unknown",
+        (_, None) => "none of zk2kraft's controllers is active, so the progress is unknown",
     };
     let mut lines = vec![format!("cluster {}: ZooKeeper -> {}    {way_back}", route.cluster, route.release)];
 

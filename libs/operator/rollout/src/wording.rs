@@ -13,8 +13,8 @@ use crate::port::BrokerState;
 
 /// What admin clients notice half-way. The figures are from docs/guides/kafka-4.md.
 pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, an admin client may fail with NOT_CONTROLLER to create or delete topics, or to add \
-                                 partitions. Kafka's Java client never did in our tests; expect it of any other library. With kafkajs it hit about half \
-                                 of such changes. It is worse at a listener for mTLS. Migration mode has no such failures, and takes a second restart: \
+                                 partitions. Expect this with any library but Kafka's Java client, which never failed in our tests. With kafkajs about half \
+                                 of such requests failed. It is worse at a listener for mTLS. Migration mode has no such failures, and takes a second restart: \
                                  see docs/guides/kafka-4.md.";
 
 /// The way back when most of the controllers' logs are lost.

@@ -138,7 +138,7 @@ codes! {
         "an authorizer or a principal builder is not Kafka's own, so until the hand-over the controllers change metadata \
          only for the users that you name (docs/guides/plug-ins.md); accept that by name";
     BrokerUsersMissing = "BROKER_USERS_MISSING", Blocker,
-        "with such a class, `zk2kraft.broker.users` must name the users as which brokers log in at each other";
+        "with such a class, `zk2kraft.broker.users` must list the principals that the brokers use with each other";
     PluginTestFailed = "PLUGIN_TEST_FAILED", Blocker,
         "Kafka's controller does not start with such a class, or the class refuses the user of brokers and controllers";
     ControlPlaneListener = "CONTROL_PLANE_LISTENER", Blocker,
@@ -244,7 +244,7 @@ codes! {
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
          (docs/guides/security.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
     RelayOpen = "RELAY_OPEN", Warning,
-        "the controllers stand in for a listener without a login, while others have one. Give that port the firewall \
+        "the controllers relay a listener without a login, while others have one. Give that port the firewall \
          that it has at the brokers, and name it in `zk2kraft.firewalled.listeners`";
     RelayUntranslated = "RELAY_UNTRANSLATED", Warning,
         "brokers advertise other addresses to the clients of a listener than they use among themselves, for example those of \

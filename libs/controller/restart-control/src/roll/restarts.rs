@@ -147,14 +147,12 @@ impl RestartTracker {
             let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
 
             for run @ (id, _) in running {
-                let Some(epochs) = sole.remove(&id) else {
-                    if !known.contains(&id) {
-                        self.end_offsets.update(id, |_| {}).await;
-                    }
-                    continue;
-                };
-                let schedule = schedules.entry(run).or_insert(QuerySchedule { due: began, has_failed: false });
-                self.note_due_end_offsets(&image, id, epochs, schedule, began).await;
+                if let Some(epochs) = sole.remove(&id) {
+                    let schedule = schedules.entry(run).or_insert(QuerySchedule { due: began, has_failed: false });
+                    self.note_due_end_offsets(&image, id, epochs, schedule, began).await;
+                } else if !known.contains(&id) {
+                    self.end_offsets.update(id, |_| {}).await;
+                }
             }
 
             drop(image);

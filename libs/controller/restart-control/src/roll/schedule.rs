@@ -47,7 +47,7 @@ pub(super) fn choose_restart_group<'a>(
 pub struct RestartSchedule {
     /// Brokers that are restarted at the same time, one group after the other.
     pub groups: Vec<Vec<i32>>,
-    /// Brokers that can't be spared, because some of their partitions have too few replicas.
+    /// Brokers that can't be restarted safely, because some of their partitions have too few replicas.
     pub held_back: Vec<i32>,
 }
 

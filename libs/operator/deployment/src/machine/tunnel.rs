@@ -112,7 +112,7 @@ impl ZkConnector for ForwardedConnector {
                 // The reason is what a probe has found, and that has only seen the tunnel. The log has the true one.
                 ConnectError::Unreachable { servers, reason, .. } => {
                     *servers = self.describe();
-                    *reason = "the attempt was made from inside a broker's container".to_owned();
+                    *reason = "no server could be reached from inside a broker's container".to_owned();
                 }
                 ConnectError::AuthFailed { servers, .. } | ConnectError::NoChroot { servers, .. } => {
                     *servers = self.describe()

@@ -587,7 +587,7 @@ config = {}
 directory = {}
 {}release = {}
 {for_old_releases}{}inter_broker_listener = {}
-# The controllers stand in for these.
+# The controllers relay admin requests for these.
 listeners = {{ {} }}
 
 # Each broker's machine, as `reach` finds it. Passwords are sent there, so all of these must be yours.

@@ -326,7 +326,7 @@ impl<'a> BrokerRoll<'a> {
             }
         }
 
-        refuse_all(Failure::failed(format!("the restart of {} failed", name_brokers(&ids))), &failures)?;
+        refuse_all(Failure::failed(format!("the restart of {} did not complete", name_brokers(&ids))), &failures)?;
         if is_left_to_operator {
             return Err(describe_operators_turn());
         }

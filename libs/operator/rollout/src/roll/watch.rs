@@ -402,7 +402,7 @@ impl<'a> RollWatch<'a> {
         }
         if !is_compared {
             rollout.console.print_event(
-                "their listeners were not compared, because the active controller has not seen them before",
+                "the listeners were not compared, because the active controller did not see them before the restart",
             );
         }
 

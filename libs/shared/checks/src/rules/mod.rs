@@ -181,7 +181,7 @@ mod tests {
 
     /// If a row changes, so must the steps that check its occasion with [`check_part`].
     #[test]
-    fn a_stage_passes_only_with_each_of_its_sources() {
+    fn an_occasion_passes_only_with_each_of_its_sources() {
         use FactSource::*;
         for (occasion, sources) in [
             (CheckOccasion::Launch, &[ControllerFile, Registrations][..]),

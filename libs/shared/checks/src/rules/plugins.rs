@@ -58,7 +58,7 @@ pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
         let builder = settings.listeners_for_controller().find_map(|name| settings.foreign_builder_at(&name));
         let kind = if builder.is_some() { "Login" } else { "User" };
         let remedy = format!(
-            "name the users as which they log in at each other in {}, as {kind}:NAME;{kind}:OTHER. If they don't log in, that is \
+            "list the principals that the brokers use with each other in {}, as {kind}:NAME;{kind}:OTHER. If they don't log in, that is \
              {kind}:ANONYMOUS, and every client that reaches the controllers' relays without a login can then act as a broker",
             keys::BROKER_USERS
         );
