@@ -26,11 +26,8 @@ use crate::copy::is_transaction_record;
 use crate::finalization::{DIFFERENCES_NAMED, FinalizationBlocker, FinalizationOutcome, blockers_in_store};
 use crate::first_configs::{FirstConfigs, TopicDisclosure};
 use crate::propagate::DeletedTopics;
+use crate::replay::{RECORDS_PER_BATCH, replay};
 use crate::shared_settings;
-
-/// Records that are merged into one batch for ZooKeeper when the log is ahead. Larger batches fill the multi requests
-/// better, and ZooKeeper catches up with this many records in a moment.
-pub(crate) const RECORDS_PER_BATCH: usize = 500;
 
 /// How often the claim is confirmed while there is nothing to write: a deposed controller must not believe that it is
 /// the active one until the next change.
@@ -730,18 +727,6 @@ async fn wait_for_foreign_write(writer: &mut dyn StoreWriter) {
         Some(settings) => settings.wait_for_foreign_write().await,
         None => std::future::pending().await,
     }
-}
-
-pub(crate) fn replay(loader: &mut ImageLoader, batch: &LogBatch) -> Result<()> {
-    loader.replay_batch(batch.base_offset, batch.end_offset, batch.epoch, batch.timestamp, &batch.records).map_err(
-        |error| {
-            Error::not_applied(
-                ErrorKind::Corrupt,
-                format!("the batch at offset {} of the metadata log contradicts what is before it", batch.base_offset),
-            )
-            .with_source(error)
-        },
-    )
 }
 
 /// Whether the log still has the records after this position. A controller that was behind and received a snapshot has

@@ -50,6 +50,7 @@ mod ports;
 pub mod propagate;
 #[doc(hidden)]
 pub mod registrar;
+mod replay;
 mod resignation;
 pub mod rollback;
 mod runner;
@@ -57,6 +58,7 @@ mod shared_settings;
 mod status;
 pub mod store;
 mod store_answers;
+mod wait_cause;
 
 pub use authority::LeaderAuthority;
 pub use broker_registry::{self, BrokerServiceKind, OperatorsSettings};
@@ -68,5 +70,6 @@ pub use metadata_type::{MetadataType, NodeKind};
 pub use ports::MigrationPorts;
 pub use registrar::RegistrarReport;
 pub use runner::{DualWritePause, Migration, MigrationHandle, MigrationOptions, RetryPolicy};
-pub use status::{MigrationStatus, WaitCause, WaitReasons};
+pub use status::MigrationStatus;
+pub use wait_cause::{WaitCause, WaitReasons};
 pub use {async_trait::async_trait, fencing, metadata_core};

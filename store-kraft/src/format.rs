@@ -14,7 +14,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 
-use crate::quorum::propose::now;
+use crate::clock::now;
 use crate::sidecar::Sidecar;
 
 /// The names that we use in a data directory. If [`format`] is interrupted, some of them remain, and it can be run

@@ -30,7 +30,9 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use crate::clock::now;
 use crate::codec::ByteBlob;
+use crate::error::unavailable;
 use crate::format;
 use crate::health::LogHealth;
 pub use crate::open::RecoveryReport;
@@ -44,7 +46,7 @@ use crate::quorum::lease::confirmation_age;
 use crate::quorum::machine::{MachineError, MachineHandle};
 use crate::quorum::members::QuorumMembers;
 use crate::quorum::proposal::{ProposedBatch, ProposedTxn};
-use crate::quorum::propose::{CommitCounter, CommitTimes, ProposerMessage, QueuedAppend, active_epoch, fenced, now};
+use crate::quorum::propose::{CommitCounter, CommitTimes, ProposerMessage, QueuedAppend, active_epoch, fenced};
 use crate::quorum::recent::RecentImages;
 use crate::quorum::status::{QuorumMember, QuorumStatus};
 use crate::quorum::types::{QuorumSeal, Raft, RaftMetrics, StandingOrder, StoredMembership, node_id};
@@ -166,9 +168,9 @@ impl KraftLog {
     }
 
     pub(crate) async fn open_on(disk: FileSystem, options: KraftLogOptions) -> Result<Self> {
-        let threads = OwnThreads::start(options.node_id).map_err(open::unavailable)?;
+        let threads = OwnThreads::start(options.node_id).map_err(unavailable)?;
         let (mut log, is_only_voter) =
-            threads.run(Box::pin(open::open(disk, options))).await.map_err(open::unavailable)??;
+            threads.run(Box::pin(open::open(disk, options))).await.map_err(unavailable)??;
         log.threads = Some(threads);
         if !is_only_voter {
             return Ok(log);

@@ -53,7 +53,9 @@
 //! `examples/topic_log.rs` keeps topics in a log on disk.
 
 mod cache;
+mod clock;
 mod codec;
+mod error;
 mod fetch;
 mod format;
 #[cfg(feature = "fuzzing")]

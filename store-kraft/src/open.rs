@@ -26,6 +26,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
 use crate::cache::ImageCache;
+use crate::error::unavailable;
 use crate::format;
 use crate::health::LogHealth;
 use crate::kraft_log::{KraftLog, ShutdownHandles};
@@ -103,10 +104,6 @@ struct RecoveredDirectory {
     images: SidecarImages,
     cache: Option<Arc<ImageCache>>,
     recovery: RecoveryReport,
-}
-
-pub(crate) fn unavailable(error: impl std::fmt::Display) -> Error {
-    Error::not_applied(ErrorKind::Unavailable, error.to_string())
 }
 
 /// Opens the log. Also returns whether this is the only voter, now or once the quorum is formed.

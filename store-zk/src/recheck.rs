@@ -11,7 +11,7 @@
 //! | neither | yes | changing: nothing is known |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use metadata_core::error::Result;
 use metadata_core::image::MetadataImage;
@@ -20,12 +20,12 @@ use zk_session::ZkSession;
 use znodes::compare::ZnodeComparer;
 use znodes::import::ImportContext;
 use znodes::project::{ImageProjector, ProjectedEntity};
-use znodes::znode::Znode;
 use znodes::znode::path::ZnodeKind;
 
 use crate::chain::without_held_back;
+use crate::open_rechecks::{FollowedSettings, OpenRechecks};
+use crate::options::ZkStoreOptions;
 use crate::read::BulkReader;
-use crate::store::ZkStoreOptions;
 use crate::verify::{compare_entities, compare_one, read_context};
 
 /// What a recheck has found out about a znode.
@@ -38,30 +38,6 @@ pub enum RecheckOutcome {
     Different,
     /// It could not be compared, because it was written during the recheck.
     Changing,
-}
-
-/// The settings of the entities of one recheck, as they were last read for the log; `None` until they are.
-type FollowedSettings = Mutex<BTreeMap<ProjectedEntity, Option<BTreeMap<String, Znode>>>>;
-
-/// The rechecks that have begun and not finished.
-#[derive(Default)]
-pub(crate) struct OpenRechecks(Mutex<Vec<Weak<FollowedSettings>>>);
-
-impl OpenRechecks {
-    /// Gives them the settings that were read for the log.
-    pub(crate) fn note_read(&self, entity: &ProjectedEntity, settings: &BTreeMap<String, Znode>) {
-        for followed in self.0.lock().iter().filter_map(Weak::upgrade) {
-            if let Some(last_read) = followed.lock().get_mut(entity) {
-                *last_read = Some(settings.clone());
-            }
-        }
-    }
-
-    fn add(&self, followed: &Arc<FollowedSettings>) {
-        let mut open = self.0.lock();
-        open.retain(|other| other.strong_count() > 0);
-        open.push(Arc::downgrade(followed));
-    }
 }
 
 /// A recheck that has begun: see [`ZkStore::begin_recheck`](crate::ZkStore::begin_recheck).

@@ -3,118 +3,36 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::SystemTime;
 
 use async_trait::async_trait;
-use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use metadata_core::brokers::{AssignedReplicas, AssignedTopic, AssignedTopics};
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::{NodeId, Position, TimestampMs, TopicId};
+use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{
-    ClaimFollowUp, ExpectedContent, KraftLeadership, StoreFence, StoreLeadership, ZkWatermark,
-};
-use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, StoreFence, StoreLeadership};
 use metadata_core::projection::{StoreComparison, StoreProjection};
 use metadata_core::store::{
     ClaimGrant, ClaimSurvey, MetadataStore, RecordSink, StoreCapability, StoreWriter, UnrepresentableEntity,
 };
-use tokio::sync::{Mutex, Notify, watch};
-use zk_session::{REQUEST_SIZE_MAX_DEFAULT, SessionState, ZkConnector, ZkSession};
-use znodes::import::{ImportContext, ImportProblem, ImportResult, TopicConfigCheck, ZnodeImporter};
+use tokio::sync::{Mutex, Notify};
+use zk_session::{SessionState, ZkConnector, ZkSession};
+use znodes::import::{ImportContext, ImportProblem, ImportResult, ZnodeImporter};
 use znodes::project::SettingsAuthority;
-use znodes::znode::password::PasswordSecret;
 
 use crate::broker_ids::ZkBrokerIds;
 use crate::chain::claim::{HeldClaim, RoleClaimant, claim, read_position, survey};
-use crate::chain::{ActorOptions, ChainWriter, ControllerZnodeRegistration, start};
+use crate::chain::{ActorOptions, ChainWriter, start};
 use crate::error::connect_error;
+use crate::open_rechecks::OpenRechecks;
+use crate::options::ZkStoreOptions;
 use crate::read::{BulkReader, ReadCounters, ReadTotals, count_assigned_replicas, list_assigned_topics, load};
-use crate::recheck::{OpenRechecks, RecheckOutcome, ZnodeRecheck};
+use crate::recheck::{RecheckOutcome, ZnodeRecheck};
 use crate::restore_detection::RestoreFlags;
+use crate::tool_requests::{ToolRequest, added_partitions, read_admin_requests, read_deletions};
 use crate::verify;
 
 /// How many batches may wait for their answer.
 const BATCHES_IN_FLIGHT_MAX: usize = 64;
-
-/// What a store needs to know about its cluster.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct ZkStoreOptions {
-    /// Our quorum.
-    pub quorum: Arc<dyn QuorumMembership>,
-    /// The log's metadata version, which determines what it can hold of ZooKeeper's content.
-    pub metadata_version: MetadataVersion,
-    /// `password.encoder.secret` of the brokers.
-    pub secret: Option<PasswordSecret>,
-    /// Whether a load gives an id to topics without one instead of refusing them: see `ZnodeImporter::with_topic_ids_of`.
-    /// Only valid while no broker runs.
-    pub derives_topic_ids: bool,
-    /// Ids of topics without an id in their znode: see `ZnodeImporter::with_known_topic_ids`.
-    pub known_topic_ids: Arc<BTreeMap<String, TopicId>>,
-    /// Which values of topic configs brokers refuse: see `ZnodeImporter::with_topic_configs_checked_by`. By default
-    /// nothing is checked.
-    pub check_topic_config: TopicConfigCheck,
-    /// `delete.topic.enable`: see `ZnodeImporter::with_topics_deleted`.
-    pub delete_topics: bool,
-    /// Whether brokers keep writing settings themselves after the claim, as brokers without migration settings do,
-    /// because they take the claiming controller for one of them. Then ZooKeeper decides the order of changes, and
-    /// writers have [`SharedSettings`](metadata_core::store::SharedSettings).
-    pub brokers_write: bool,
-    /// How the claiming controller appears in `/brokers/ids`.
-    pub registration: ControllerZnodeRegistration,
-    /// `zookeeper.set.acl`: whether new znodes get access lists.
-    pub secure: bool,
-    /// The largest request that the servers accept, in bytes: their `jute.maxbuffer` minus a margin.
-    pub request_size_max: usize,
-    /// A full sync is refused if it would delete more than this share of ZooKeeper's topics (0 to 1). A share of 1
-    /// allows everything.
-    pub deletions_share_max: f64,
-    /// Whether a full sync may settle a partition that has had one leader in the log and another in ZooKeeper, although
-    /// one of them then truncates messages that it has acknowledged. Otherwise it fails, and names the partition.
-    pub accepts_loss: bool,
-    /// Returns the current time. It only matters for the age of change notifications.
-    pub now: fn() -> TimestampMs,
-    /// The most that ZooKeeper has confirmed. The store raises it, and compares ZooKeeper with it at each claim. To
-    /// notice a restore from a backup after an election or a restart, share it with the quorum and keep it.
-    pub watermark: watch::Sender<Option<ZkWatermark>>,
-}
-
-impl ZkStoreOptions {
-    /// Options with the defaults of Kafka and ZooKeeper: no secret, no access lists, 1 MiB requests; a sync may delete
-    /// at most a fifth of the topics. The quorum never changes.
-    pub fn new(quorum: QuorumIdentity, voters: BTreeSet<NodeId>) -> Self {
-        Self::of(Arc::new(FixedQuorum::new(quorum, voters)))
-    }
-
-    /// The same, for a quorum whose members may change.
-    pub fn of(quorum: Arc<dyn QuorumMembership>) -> Self {
-        Self {
-            quorum,
-            metadata_version: MetadataVersion::LATEST_PRODUCTION,
-            secret: None,
-            derives_topic_ids: false,
-            known_topic_ids: Arc::default(),
-            check_topic_config: |_, _| Ok(()),
-            delete_topics: true,
-            brokers_write: false,
-            registration: ControllerZnodeRegistration::default(),
-            secure: false,
-            request_size_max: REQUEST_SIZE_MAX_DEFAULT,
-            deletions_share_max: 0.2,
-            accepts_loss: false,
-            now: system_time,
-            watermark: watch::Sender::new(None),
-        }
-    }
-}
-
-impl ZkStoreOptions {
-    /// Who decides the settings in ZooKeeper.
-    pub fn settings(&self) -> SettingsAuthority {
-        if self.brokers_write { SettingsAuthority::InZooKeeper } else { SettingsAuthority::FromTheLog }
-    }
-}
 
 /// The most recent claim, until a writer takes it over.
 struct PendingClaim {
@@ -241,6 +159,43 @@ impl ZkStore {
         &self.options
     }
 
+    /// The requests below `/admin`. This costs two round trips.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
+    pub async fn read_admin_requests(&self) -> Result<Vec<ToolRequest>> {
+        read_admin_requests(&self.open_reader().await?).await
+    }
+
+    /// The topics that `image` has although their deletion was requested in ZooKeeper.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
+    pub async fn list_undeleted_topics(&self, image: &MetadataImage) -> Result<BTreeSet<String>> {
+        let topics =
+            read_deletions(&self.open_reader().await?).await?.into_iter().filter_map(|request| match request {
+                ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => Some(topic),
+                _ => None,
+            });
+        Ok(topics.filter(|topic| image.topics().id(topic).is_some()).collect())
+    }
+
+    /// The topics whose znodes list more partitions than the log has. This reads the znode of every topic.
+    /// `newest_image` is called afterwards, so that partitions that the log has added in the meantime don't count.
+    ///
+    /// # Errors
+    /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
+    pub async fn find_added_partitions(
+        &self,
+        newest_image: impl FnOnce() -> MetadataImage,
+    ) -> Result<Vec<ToolRequest>> {
+        let topics = self.list_assigned_topics().await?;
+        Ok(added_partitions(topics, &newest_image()))
+    }
+
     pub(crate) async fn ensure_session(&self) -> Result<Arc<dyn ZkSession>> {
         let mut session = self.session.lock().await;
         if let Some(open) = session.as_ref().filter(|open| *open.state().borrow() == SessionState::Connected) {
@@ -266,11 +221,6 @@ impl ZkStore {
     pub(crate) async fn open_reader(&self) -> Result<BulkReader> {
         Ok(BulkReader::new(self.ensure_session().await?, Arc::clone(&self.counters)))
     }
-}
-
-/// The only place that reads the clock.
-fn system_time() -> TimestampMs {
-    SystemTime::now().into()
 }
 
 #[async_trait]

@@ -4,15 +4,12 @@
 //! They are not carried out, because ZooKeeper only follows the log, and these tools stop working for good with the
 //! migration. They stay in ZooKeeper and are reported, so that the operator learns which tool has to be replaced.
 
-use std::collections::BTreeSet;
-
-use metadata_core::brokers::{AssignedTopic, AssignedTopics as _};
+use metadata_core::brokers::AssignedTopic;
 use metadata_core::error::Result;
 use metadata_core::image::MetadataImage;
 use znodes::znode::path;
 use znodes::znode::path::ZnodeKind;
 
-use crate::ZkStore;
 use crate::read::BulkReader;
 
 /// What a tool has asked the controller in ZooKeeper to do.
@@ -49,45 +46,6 @@ impl ToolRequest {
     }
 }
 
-impl ZkStore {
-    /// The requests below `/admin`. This costs two round trips.
-    ///
-    /// # Errors
-    /// `Unavailable`, `Unauthorized`.
-    #[doc(hidden)]
-    pub async fn read_admin_requests(&self) -> Result<Vec<ToolRequest>> {
-        read_admin_requests(&self.open_reader().await?).await
-    }
-
-    /// The topics that `image` has although their deletion was requested in ZooKeeper.
-    ///
-    /// # Errors
-    /// `Unavailable`, `Unauthorized`.
-    #[doc(hidden)]
-    pub async fn list_undeleted_topics(&self, image: &MetadataImage) -> Result<BTreeSet<String>> {
-        let topics =
-            read_deletions(&self.open_reader().await?).await?.into_iter().filter_map(|request| match request {
-                ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => Some(topic),
-                _ => None,
-            });
-        Ok(topics.filter(|topic| image.topics().id(topic).is_some()).collect())
-    }
-
-    /// The topics whose znodes list more partitions than the log has. This reads the znode of every topic.
-    /// `newest_image` is called afterwards, so that partitions that the log has added in the meantime don't count.
-    ///
-    /// # Errors
-    /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
-    #[doc(hidden)]
-    pub async fn find_added_partitions(
-        &self,
-        newest_image: impl FnOnce() -> MetadataImage,
-    ) -> Result<Vec<ToolRequest>> {
-        let topics = self.list_assigned_topics().await?;
-        Ok(added_partitions(topics, &newest_image()))
-    }
-}
-
 pub(crate) async fn read_admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
     let mut requests = read_deletions(reader).await?;
     let single = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
@@ -100,7 +58,7 @@ pub(crate) async fn read_admin_requests(reader: &BulkReader) -> Result<Vec<ToolR
     Ok(requests)
 }
 
-async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
+pub(crate) async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
     let to_request = |name: String| match ZnodeKind::of(&path::pending_deletion(&name)) {
         ZnodeKind::IgnoredDeletion(topic) => ToolRequest::IgnoredDeletion(topic.to_owned()),
         _ => ToolRequest::DeleteTopic(name),
@@ -108,7 +66,7 @@ async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
     Ok(reader.children(path::PENDING_DELETIONS).await?.into_iter().map(to_request).collect())
 }
 
-fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage) -> Vec<ToolRequest> {
+pub(crate) fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage) -> Vec<ToolRequest> {
     let has_grown = |topic: &AssignedTopic| {
         let Some(id) = image.topics().id(&topic.name) else { return false };
         // Old tools drop the id. Another id is that of a deleted topic, which ZooKeeper is about to lose.

@@ -18,8 +18,8 @@ use znodes::znode::{Znode, path};
 use crate::chain::claim::{ClaimZnodes, observe};
 use crate::chain::{actual_znodes, list_entities, without_held_back};
 use crate::error::zk_error;
+use crate::options::ZkStoreOptions;
 use crate::read::{BulkReader, ReadCounters};
-use crate::store::ZkStoreOptions;
 use crate::tool_requests::{ToolRequest, read_admin_requests};
 
 /// How many entities are compared together, which limits how much of the tree is in memory at a time.

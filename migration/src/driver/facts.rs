@@ -11,7 +11,7 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::store::ClaimSurvey;
 
 use super::decision::{DriverDecision, LogFinding, MarkerFinding, PeerFlags, decide};
-use crate::status::WaitReasons;
+use crate::wait_cause::WaitReasons;
 
 /// Everything that the active controller decides on.
 #[derive(Debug)]

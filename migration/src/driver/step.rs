@@ -12,7 +12,7 @@ use super::event::{DriverAnswer, DriverEvent, EventKind};
 use super::facts::DecisionFacts;
 use super::state::DriverState;
 use super::table::transition;
-use crate::status::WaitReasons;
+use crate::wait_cause::WaitReasons;
 
 /// The announcement to operators, while they can still call it off.
 const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migration.enable any more, so the migration is \

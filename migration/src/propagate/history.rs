@@ -12,7 +12,7 @@ use metadata_core::record::MetadataRecord;
 use super::deleted_topics::{DeletedTopics, is_migrating};
 use super::departures::ReplicaDepartures;
 use super::inherited::RECORDS_MAX;
-use crate::dual_write::{RECORDS_PER_BATCH, replay};
+use crate::replay::{RECORDS_PER_BATCH, replay};
 
 /// Advances `departures` and `deleted_topics` to `image`, with every deletion since the image that they saw last.
 pub(crate) async fn follow_history(

@@ -14,7 +14,7 @@ use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::log::MetadataLog;
 
 use super::departures::ReplicaDepartures;
-use crate::dual_write::{RECORDS_PER_BATCH, replay};
+use crate::replay::{RECORDS_PER_BATCH, replay};
 
 /// A broker that lacks more records than this is sent everything.
 pub(super) const RECORDS_MAX: i64 = 200_000;

@@ -51,8 +51,9 @@ use crate::first_configs::TopicDisclosure;
 use crate::ports::MigrationPorts;
 use crate::propagate::DeletedTopics;
 use crate::resignation::should_resign;
-use crate::status::{MigrationStatus, WaitCause, WaitReasons};
+use crate::status::MigrationStatus;
 use crate::store_answers::CopyCheck;
+use crate::wait_cause::{WaitCause, WaitReasons};
 
 /// The order under way.
 struct RunningOrder {

@@ -8,7 +8,7 @@ use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use openraft::{Config, SnapshotPolicy};
 
-use crate::open::unavailable;
+use crate::error::unavailable;
 use crate::options::{KraftLogOptions, PeerOptions, QuorumTimeouts};
 
 /// With up to this many voters, no two have the same election timeout.

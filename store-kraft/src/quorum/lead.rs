@@ -19,9 +19,9 @@ use super::change::{MemberChanges, RaftWriteError};
 use super::lease::{confirmation_age, has_lease};
 use super::members::QuorumMembers;
 use super::proposal::RaftProposal;
-use super::propose::now;
 use super::types::{LogId, MemberAddress, Raft, RaftMembership, RaftMetrics, RaftNodeId, node_id, raft_id};
 use super::view::AppliedView;
+use crate::clock::now;
 use crate::health::LogHealth;
 use crate::peer::roster::PeerRoster;
 

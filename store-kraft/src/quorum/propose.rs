@@ -5,11 +5,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use kafka_log::batch::BATCH_RECORDS_MAX;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
-use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
+use metadata_core::id::{KRaftLeaderEpoch, Position};
 use metadata_core::log::LeaderAndEpoch;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
@@ -26,11 +26,6 @@ use crate::health::LogHealth;
 
 /// The maximum number of entries in progress: one is synced while others are applied. This limits memory use.
 const IN_FLIGHT_MAX: usize = 4;
-
-/// The current time, for new batches.
-pub(crate) fn now() -> TimestampMs {
-    SystemTime::now().into()
-}
 
 /// An append that waits for an entry.
 pub(crate) struct QueuedAppend {

@@ -28,8 +28,8 @@ use super::notifications::SWEEP_EVERY;
 use super::shared_settings::SharedSettingsState;
 use super::window::{ConfirmedState, MultiFailure, MultiWindow};
 use super::writer::ChainCommand;
+use crate::open_rechecks::OpenRechecks;
 use crate::read::{BulkReader, ReadCounters};
-use crate::recheck::OpenRechecks;
 use crate::restore_detection::RestoreFlags;
 
 /// What the chain needs to know.

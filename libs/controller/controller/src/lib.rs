@@ -47,6 +47,7 @@ mod rollback;
 mod settings;
 mod startup;
 mod takeover;
+mod takeover_order;
 mod zookeeper_store;
 
 pub use control_protocol::{

@@ -8,9 +8,8 @@ use kafka_config::definitions::ConfigDefs;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::{ZkStore, ZkStoreOptions};
 use zk_session::ZkConnector;
-use zk_session::config::ZkSettings;
-
-use crate::startup::secret::secret_of;
+use zk_session::config::{PasswordEncoderSettings, ZkSettings};
+use znodes::znode::password::PasswordSecret;
 
 /// Checks the value of a topic's config as brokers do, for imports.
 #[doc(hidden)]
@@ -49,4 +48,9 @@ pub(crate) fn store_options(
 /// This controller's migration flag: on, unless the configuration turns it off.
 pub(crate) fn is_migration_enabled(settings: &ZkSettings) -> bool {
     settings.migration_enable.unwrap_or(true)
+}
+
+/// The secret in the configuration, with the settings for the encryption of passwords.
+pub(crate) fn secret_of(settings: &ZkSettings) -> Option<PasswordSecret> {
+    settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret)
 }

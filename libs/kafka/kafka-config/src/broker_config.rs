@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use metadata_core::id::NodeId;
 
-use crate::controller_config::BROKER_SESSION_DEFAULT;
 use crate::{ConfigError, Properties, ReferencedFiles, resolve};
+
+/// Kafka's default for `broker.session.timeout.ms`.
+pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 
 /// Kafka's default for `zookeeper.session.timeout.ms`.
 const ZOOKEEPER_SESSION_DEFAULT: Duration = Duration::from_secs(18);

@@ -30,6 +30,8 @@ mod properties;
 mod providers;
 mod running_config;
 mod security_protocol;
+mod setting_names;
+mod setting_role;
 mod voters;
 
 pub use self::broker_config::BrokerConfig;

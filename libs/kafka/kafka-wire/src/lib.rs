@@ -22,6 +22,8 @@ mod guard;
 mod java_regex;
 pub mod kerberos;
 pub mod network;
+#[cfg(feature = "fuzzing")]
+mod scripted_stream;
 pub mod server;
 pub mod settings;
 

@@ -10,6 +10,7 @@
 pub mod access_lists;
 pub mod backup;
 pub mod compare;
+mod expected_znode;
 pub mod import;
 pub mod project;
 pub mod znode;

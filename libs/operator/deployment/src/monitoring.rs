@@ -3,7 +3,7 @@
 use checks::MonitoringAdvice;
 use launch::{JavaProcess, MetricsAccess};
 
-use crate::kubernetes::POD_TEMPLATE_FILE;
+use crate::file_names::POD_TEMPLATE_FILE;
 use crate::setup::{ControllerPort, FILE_NAME, MigrationFile};
 
 const PAGE: &str = "docs/reference/monitoring.md";

@@ -14,13 +14,16 @@ mod container;
 mod controller;
 mod drop_in;
 mod environment;
+mod finding;
 mod java_options;
 mod monitoring;
 mod plan;
 mod process;
 mod redaction;
 mod script_variables;
+mod service;
 mod shell_word;
+mod target;
 mod unit;
 mod unit_line;
 
@@ -32,10 +35,13 @@ pub use self::container::{
 pub use self::controller::{ControllerLaunch, MetricsExporter, list_sandbox_lines, logs_allowed_operations};
 pub use self::drop_in::{StartHooks, judge_start_hooks};
 pub use self::environment::{find_old_release, list_paths, render_added_option};
+pub use self::finding::{LaunchConcern, LaunchFinding};
 pub use self::monitoring::MetricsAccess;
-pub use self::plan::{BrokerService, JavaRuntime, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget};
+pub use self::plan::LaunchPlan;
 pub use self::process::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
 pub use self::redaction::{redact_option, redact_output};
+pub use self::service::BrokerService;
+pub use self::target::{JavaRuntime, LaunchTarget};
 pub use self::unit::{DROP_IN, ServiceUnit};
 pub use self::unit_line::{UnitLine, render_lines, render_unit};
 

@@ -1,101 +1,14 @@
 //! The new launch of a broker.
 
-use std::collections::BTreeMap;
-
 use metadata_core::shell_command;
 
 use crate::drop_in::{derive_drop_in, derive_privileges};
 use crate::environment::{render_environment, render_variables};
 use crate::java_options::is_removed;
-use crate::render_lines;
 use crate::script_variables::{derive_variables, find_own_logging_file, is_for_script, list_overruled};
 use crate::unit::name_program;
-use crate::{JavaProcess, ProcessContext, ServiceUnit, UnitLine, redact_option, render_unit};
-
-/// What systemd says of a broker's service.
-#[derive(Clone, Default)]
-pub struct BrokerService {
-    /// Its text.
-    pub unit: ServiceUnit,
-    /// What a process inherits from it.
-    pub supplied: ProcessContext,
-    /// The texts of those of [`ServiceUnit::list_programs`] that are scripts, by path.
-    pub scripts: BTreeMap<String, String>,
-    /// How long it lets a stop take, if that is less than a minute.
-    pub stop_timeout_seconds: Option<u64>,
-    /// Whether another server of Kafka runs on its machine.
-    pub has_neighbours: bool,
-}
-
-/// An installed Java.
-#[derive(Debug, Clone, Default)]
-pub struct JavaRuntime {
-    /// The folder with `bin/java`.
-    pub home: String,
-    /// Its major version, such as 8 or 17.
-    pub version: u32,
-    /// Whether the broker runs with it now.
-    pub is_the_brokers: bool,
-}
-
-/// What a broker is to run. Every path is absolute, and needs no quoting.
-#[derive(Clone, Default)]
-pub struct LaunchTarget<'a> {
-    /// The folder of the release.
-    pub release: &'a str,
-    /// The names of its jars.
-    pub jars: &'a [String],
-    /// Its Java.
-    pub java: JavaRuntime,
-    /// The broker's file from then on.
-    pub config: &'a str,
-    /// The one that it has now.
-    pub old_config: &'a str,
-    /// Where [`LaunchPlan::environment`] will be.
-    pub environment_file: &'a str,
-    /// Options for Java that it gets beside its own.
-    pub added_options: &'a [String],
-    /// The beginnings of options that it loses.
-    pub dropped_options: &'a [String],
-}
-
-impl LaunchTarget<'_> {
-    pub(crate) fn start_script(&self) -> String {
-        format!("{}/bin/kafka-server-start.sh", self.release)
-    }
-
-    pub(crate) fn drops(&self, option: &str) -> bool {
-        crate::java_options::is_dropped(option, self.dropped_options)
-    }
-}
-
-/// How much a [`LaunchFinding`] matters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LaunchConcern {
-    /// The launch would not work.
-    Obstacle,
-    /// It might fail later, and only the operator can know.
-    Doubt,
-    /// It works, and the operator should know what differs.
-    Change,
-}
-
-impl LaunchConcern {
-    pub(crate) fn about(self, cause: impl Into<String>, remedy: &str) -> LaunchFinding {
-        LaunchFinding { concern: self, cause: cause.into(), remedy: remedy.to_owned() }
-    }
-}
-
-/// Something about a launch that is not known to be harmless. It contains no secret.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LaunchFinding {
-    /// How much it matters.
-    pub concern: LaunchConcern,
-    /// What was found. "It" is the broker.
-    pub cause: String,
-    /// What to do.
-    pub remedy: String,
-}
+use crate::{BrokerService, LaunchConcern, LaunchFinding, LaunchTarget, render_lines};
+use crate::{JavaProcess, ProcessContext, UnitLine, redact_option, render_unit};
 
 /// The files with which a broker starts another release, and runs as before.
 #[derive(Clone)]

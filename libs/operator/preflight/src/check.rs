@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use checks::{BrokerFile, ControllerFacts, Finding, MigrationProcedure, check_all};
+use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, MigrationProcedure, check_all};
 use controller::{describe_controllers, read_client_security};
 use deployment::setup::MigrationSetup;
 use diagnostics::{AcceptedFindings, Code, Failure};
@@ -15,7 +15,8 @@ use store_zk::access_lists::PARTITIONS_READ_MAX;
 use crate::changes::describe_changes;
 use crate::clients::read_groups;
 use crate::gather::list_znodes_outside_chroot;
-use crate::machines::add_machines;
+use crate::log_directories::check_log_directories;
+use crate::platform::choose_platform;
 use crate::second_reading::confirm_differences;
 use crate::transactions::FirstReading;
 use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, backup, gather, read_channel_security, unusable_file};
@@ -65,6 +66,35 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
     let has_file = request.zookeeper.config_file.is_some();
     let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
     Ok(CheckResults { zookeeper, cluster, findings, changes, deferred })
+}
+
+/// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to
+/// brokers.
+///
+/// # Errors
+/// This program or a secret can't be read. What is wrong with a machine is a fact.
+async fn add_machines(
+    setup: &MigrationSetup,
+    security: &ChannelSecurity,
+    facts: &mut ClusterFacts,
+) -> Result<(), Failure> {
+    let (mut machines, brokers) = choose_platform(setup).inspect_all(security, facts).await?;
+    let mut logs = Vec::new();
+    for (machine, found) in brokers {
+        machines.push(machine);
+        if let Some((file, dirs)) = found {
+            facts.brokers.files.push(file);
+            if !dirs.dirs.is_empty() {
+                logs.push(dirs);
+            }
+        }
+    }
+    if let Some(image) = &facts.image {
+        facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
+    }
+    facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
+    facts.machines = machines;
+    Ok(())
 }
 
 impl CheckRequest {

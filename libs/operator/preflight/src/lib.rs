@@ -38,8 +38,9 @@ pub use self::clients::format_inventory;
 pub use self::discovery::{SetupOrigin, SetupRequest, WrittenSetup, write_setup};
 pub use self::gather::{ZooKeeperCluster, gather};
 pub use self::inspector::SetupInspector;
+pub use self::platform::MigrationRemains;
 pub use self::remaining_steps::check_remaining_steps;
-pub use self::remains::{MigrationRemains, find_remains};
+pub use self::remains::find_remains;
 pub use self::replicas::{
     CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, derive_directory_id, known_topic_ids,
 };

@@ -1,7 +1,7 @@
 //! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to
 //! try their ports, and it is deleted as soon as it runs.
 
-use checks::{BrokerFile, ClusterFacts, FactSource, MachineFacts, MachineFault};
+use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use deployment::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
 use deployment::restart::broker_facts::{
     InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage,
@@ -17,38 +17,6 @@ use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::broker_file::select_migration_settings;
-
-use crate::log_directories::check_log_directories;
-use crate::platform::choose_platform;
-
-/// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to
-/// brokers.
-///
-/// # Errors
-/// This program or a secret can't be read. What is wrong with a machine is a fact.
-pub(crate) async fn add_machines(
-    setup: &MigrationSetup,
-    security: &ChannelSecurity,
-    facts: &mut ClusterFacts,
-) -> Result<(), Failure> {
-    let (mut machines, brokers) = choose_platform(setup).inspect_all(security, facts).await?;
-    let mut logs = Vec::new();
-    for (machine, found) in brokers {
-        machines.push(machine);
-        if let Some((file, dirs)) = found {
-            facts.brokers.files.push(file);
-            if !dirs.dirs.is_empty() {
-                logs.push(dirs);
-            }
-        }
-    }
-    if let Some(image) = &facts.image {
-        facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
-    }
-    facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
-    facts.machines = machines;
-    Ok(())
-}
 
 pub(crate) async fn inspect_machines(
     setup: &MigrationSetup,

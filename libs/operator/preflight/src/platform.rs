@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use checks::{ClusterFacts, MachineFacts};
 use deployment::hosts::BrokerHost;
-use deployment::installation::{find_holds, save_installation};
+use deployment::installation::{HoldSearch, find_holds, save_installation};
 use deployment::kubernetes::BrokerPods;
 use deployment::restart::broker_facts::InspectedBroker;
 use deployment::setup::MigrationSetup;
@@ -12,8 +12,18 @@ use kafka_log::BrokerDir;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 
-use crate::MigrationRemains;
 use crate::machines::inspect_machines;
+
+/// What still needs ZooKeeper or the old release.
+#[derive(Debug, Clone)]
+pub struct MigrationRemains {
+    /// What uses ZooKeeper, or has its data there.
+    pub zookeeper: HoldSearch,
+    /// What uses the old release of Kafka; `None` for pods, which have none.
+    pub old_release: Option<HoldSearch>,
+    /// What else should be changed, each with its remedy.
+    pub warnings: Vec<String>,
+}
 
 /// What a check reads from the places where brokers and controllers run.
 #[async_trait(?Send)]

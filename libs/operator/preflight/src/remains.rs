@@ -1,24 +1,12 @@
 //! The check after the point of no return: whether ZooKeeper and the old release can go.
 
-use deployment::installation::HoldSearch;
 use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 
 use crate::CheckRequest;
 use crate::gather::list_znodes_outside_chroot;
-use crate::platform::choose_platform;
+use crate::platform::{MigrationRemains, choose_platform};
 use crate::zookeeper_clients::add_connected_clients;
-
-/// What still needs ZooKeeper or the old release.
-#[derive(Debug, Clone)]
-pub struct MigrationRemains {
-    /// What uses ZooKeeper, or has its data there.
-    pub zookeeper: HoldSearch,
-    /// What uses the old release of Kafka; `None` for pods, which have none.
-    pub old_release: Option<HoldSearch>,
-    /// What else should be changed, each with its remedy.
-    pub warnings: Vec<String>,
-}
 
 /// Inspects the places where the brokers run, and ZooKeeper if it still does.
 ///

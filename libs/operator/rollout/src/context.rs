@@ -15,7 +15,7 @@ use crate::port::timed::{BULK_WORK, TimedPort};
 use crate::port::{
     ActiveController, BrokerServers, CheckOutcome, ClusterInspector, ControllerServers, OperatorConsole,
 };
-use crate::verdict::ShownVerdicts;
+use crate::shown_verdicts::ShownVerdicts;
 use crate::waits::WaitTracker;
 
 /// How many machines are asked at the same time. Each takes up to four of the 1,024 files that a process may usually

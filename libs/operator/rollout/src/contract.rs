@@ -11,7 +11,7 @@ use futures::future::join;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_file::ConfigFile;
+use crate::config_file::ConfigFile;
 use crate::port::{BrokerServers, ControllerServers, DataDirState, SwitchOrder, SwitchOutcome, SwitchTarget};
 
 /// The broker of every case. It runs on ZooKeeper at the beginning.

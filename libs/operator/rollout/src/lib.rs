@@ -7,6 +7,7 @@
 //! - [`port`] has the traits through which all this reaches servers, controllers, ZooKeeper and the operator.
 
 pub mod broker_file;
+mod config_file;
 mod context;
 #[cfg(feature = "contract")]
 pub mod contract;
@@ -17,6 +18,7 @@ mod retire;
 mod roll;
 mod rollback;
 mod screen;
+mod shown_verdicts;
 mod stages;
 mod survey;
 mod verdict;

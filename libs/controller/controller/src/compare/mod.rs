@@ -21,7 +21,7 @@ use znodes::project::{ImageProjector, ProjectedEntity, ProjectionContext, Settin
 use znodes::znode::path::{self, ZnodeKind};
 
 use crate::control::ProgressReporter;
-use crate::startup::secret::secret_of;
+use crate::zookeeper_store::secret_of;
 
 /// How many differences are kept in memory to be compared again. Any further ones count as divergent.
 const RECHECKED_MAX: usize = 10_000;

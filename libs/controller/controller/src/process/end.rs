@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::Controller;
 use crate::report::refusal::explain_stop;
 use crate::rollback::ShutdownReason;
-use crate::takeover::StoredOrder;
+use crate::takeover_order::StoredOrder;
 
 /// A takeover can end without a change of the migration's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

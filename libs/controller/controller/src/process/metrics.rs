@@ -7,7 +7,7 @@ use migration::{MetadataType, NodeKind};
 
 use super::Controller;
 use crate::monitoring::{MemberReading, MetadataCensus, MetricsReading, RaftRole, RateSample, RateWindow};
-use crate::takeover::StoredOrder;
+use crate::takeover_order::StoredOrder;
 
 /// What decides whether a controller governs the brokers.
 #[derive(Debug)]

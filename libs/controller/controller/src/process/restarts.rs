@@ -21,7 +21,7 @@ use restart_control::roll::{PermitRequest, add_uncompared, check_request, check_
 use super::{Controller, RollObservers};
 use crate::quorum::{wait_until_active, wait_until_leading};
 use crate::report::refusal::reasons_of;
-use crate::takeover::StoredOrder;
+use crate::takeover_order::StoredOrder;
 
 impl Controller {
     /// How far the roll of the brokers into KRaft mode is.

@@ -29,7 +29,8 @@ use crate::report::health::{IN_DOUBT, ServiceFacts};
 use crate::report::served_brokers::{lacks_if_known, report_served_brokers};
 use crate::report::{add_held_back, report_copy};
 use crate::settings::list_controller_differences;
-use crate::takeover::{StoredOrder, TakeoverOutcome};
+use crate::takeover::TakeoverOutcome;
+use crate::takeover_order::StoredOrder;
 
 impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not

@@ -19,7 +19,8 @@ use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
 use crate::takeover::deletions::find_stuck_deletions;
 use crate::takeover::one_restart::refuse_needless_takeover;
-use crate::takeover::{StoredOrder, TakeoverOutcome, proof};
+use crate::takeover::{TakeoverOutcome, proof};
+use crate::takeover_order::StoredOrder;
 
 /// How often the state is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

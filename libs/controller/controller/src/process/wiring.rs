@@ -38,10 +38,11 @@ use crate::rollback::{RollbackContext, follow_seal};
 use crate::settings::SettingsCheck;
 use crate::startup::access_lists::AccessListCheck;
 use crate::startup::claim::CheckedStore;
-use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret, secret_of};
+use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret};
 use crate::startup::start::{gather_start_facts, refuse_start};
-use crate::takeover::{StoredOrder, TakeoverContext};
-use crate::zookeeper_store::{is_migration_enabled, store_options};
+use crate::takeover::TakeoverContext;
+use crate::takeover_order::StoredOrder;
+use crate::zookeeper_store::{is_migration_enabled, secret_of, store_options};
 
 /// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
 pub(super) async fn start_controller(
@@ -153,7 +154,7 @@ impl ControllerBuilder {
         attended.push(self.log.attend("saving the counts of refusals", Arc::clone(&client_requests).keep_saved()));
         attended.push(self.log.attend(
             "finishing a rollback",
-            rollback_context.clone().finish_interrupted_rollbacks(crate::takeover::StoredOrder::is_on_trial),
+            rollback_context.clone().finish_interrupted_rollbacks(StoredOrder::is_on_trial),
         ));
 
         let mut takeover = None;

@@ -41,7 +41,7 @@ use crate::options::ControllerOptions;
 use crate::quorum::wait_until_leading;
 use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
 use crate::rollback::report::{RollbackTarget, report_dry_run, report_nothing_taken, report_outcome, with_objections};
-use crate::takeover::StoredOrder;
+use crate::takeover_order::StoredOrder;
 use crate::zookeeper_store::zk_store;
 
 /// Everything that a rollback needs. It goes on even if the client that asked for it disconnects.

@@ -19,7 +19,6 @@ use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use tokio::time::timeout;
-use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use zk_session::{ConnectError, ReadOutcome, ZkConnector, ZkRead, ZkSession};
 use znodes::znode::config::ConfigZnode;
 use znodes::znode::name::DEFAULT;
@@ -43,11 +42,6 @@ pub(crate) enum SecretCheck {
 
 /// The config keys of a log that are passwords, by the znode that has them encrypted.
 type PasswordKeys<'a> = BTreeMap<String, Vec<&'a str>>;
-
-/// The secret in the configuration, with the settings for the encryption of passwords.
-pub(crate) fn secret_of(settings: &ZkSettings) -> Option<PasswordSecret> {
-    settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret)
-}
 
 /// Refuses to go on from a log in state MIGRATION that has passwords, if the secret is missing or wrong. Reads only.
 ///

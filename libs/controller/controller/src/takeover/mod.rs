@@ -9,7 +9,6 @@ pub(crate) mod deletions;
 pub(crate) mod one_restart;
 pub(crate) mod proof;
 
-mod order;
 mod step;
 
 use std::collections::BTreeSet;
@@ -27,12 +26,12 @@ use store_kraft::QuorumLog;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-pub(crate) use self::order::StoredOrder;
 use self::step::{
     TakeoverActivity, TakeoverState, TakeoverStep, TimeSpent, decide_next_step, has_waited_for_zookeeper,
 };
 use crate::report::refusal::reasons_of;
 use crate::rollback::RollbackContext;
+use crate::takeover_order::StoredOrder;
 
 /// How often it is checked what brokers have shown.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::broker_run::BrokerRun;
 use super::report::list_lagging_brokers;
-use crate::verdict::RestartPeriods;
+use crate::periods::RestartPeriods;
 
 /// A controller that does not lead may miss the return, if the partitions move on at once. It must not repeat it days later.
 const RETURNED_WITHIN: Duration = Duration::from_secs(120);

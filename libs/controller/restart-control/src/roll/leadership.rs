@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::former_leaders::FormerLeaders;
 use super::{LedgerKeeper, RestartTracker};
-use crate::verdict::RestartPeriods;
+use crate::periods::RestartPeriods;
 
 const UPDATED_EVERY: Duration = Duration::from_millis(250);
 

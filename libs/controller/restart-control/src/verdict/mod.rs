@@ -7,7 +7,6 @@
 mod groups;
 mod moves;
 mod observer;
-mod periods;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -15,4 +14,3 @@ mod topics;
 mod watch;
 
 pub use self::observer::ClientObserver;
-pub(crate) use self::periods::RestartPeriods;

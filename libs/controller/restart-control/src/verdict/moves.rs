@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::RestartPeriods;
-
-/// The longest pause of an offset that counts as busy.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(15);
+use crate::periods::{PAUSE_MAX, RestartPeriods};
 
 /// How long the verdict waits after a restart for a busy offset to move. That gives its clients the time to be refused.
 const MOVE_AWAITED_FOR: Duration = Duration::from_secs(30);

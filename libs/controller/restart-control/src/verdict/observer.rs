@@ -20,10 +20,10 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use self::broker_line::{BrokerLine, DeniedNames};
-use super::RestartPeriods;
 use super::requests::PartitionsByTopic;
 use super::topics::{PATIENCE, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
+use crate::periods::RestartPeriods;
 use crate::roll::{BrokerRun, LeadershipKeeper};
 
 /// The pause between two polls while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a poll

@@ -8,10 +8,10 @@ use diagnostics::AcceptedFindings;
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use super::RestartPeriods;
 use super::groups::GroupActivity;
 use super::topics::{PartitionOffsets, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
+use crate::periods::RestartPeriods;
 
 const RESTART: std::ops::Range<i64> = 60..80;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use metadata_core::id::PartitionId;
 use tokio::time::Instant;
 
-use super::RestartPeriods;
-use super::moves::{OffsetMoves, OffsetUsage, PAUSE_MAX};
+use super::moves::{OffsetMoves, OffsetUsage};
+use crate::periods::{PAUSE_MAX, RestartPeriods};
 
 /// How long a transaction may stay open after a restart. By default a coordinator aborts one after 70 s.
 pub(super) const PATIENCE: Duration = Duration::from_secs(90);

@@ -11,10 +11,10 @@ use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use super::RestartPeriods;
 use super::groups::{GroupActivity, GroupWatch};
 use super::moves::OffsetUsage;
 use super::topics::{DelayState, PartitionOffsets, TopicWatch, UNSEEN_AFTER};
+use crate::periods::RestartPeriods;
 
 /// No broker is restarted until the polls span this time, or up to `BASELINE_MAX` while it is not known whether an open
 /// transaction is an ordinary one.

@@ -14,12 +14,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::role::SettingOwner;
 use super::values::{
-    ACCEPT_PREFIX, ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, ComparedSetting, SETTINGS, SUPER_USERS, SettingValue,
-    display, split_users,
+    ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, ComparedSetting, SETTINGS, SettingValue, display, split_users,
 };
 use crate::kraft_mode::removed::advice;
+use crate::setting_names::{ACCEPT_PREFIX, SUPER_USERS};
+use crate::setting_role::SettingOwner;
 use crate::{Properties, is_secret};
 
 /// What to do about these settings, which are [`MismatchKind::Unverified`].

@@ -11,11 +11,11 @@
 //! `docs/reference/settings.md` explains this to operators.
 
 mod compare;
-mod role;
 #[cfg(test)]
 mod tests;
 mod values;
 
 pub use self::compare::{ConfigFix, MismatchKind, SettingMismatch, compare, how_to_verify};
-pub use self::role::{SettingOwner, SettingRole, is_compared, role_of, roles};
-pub use self::values::{ACCEPT_PREFIX, ClusterSettings, SUPER_USERS, SettingOrigin};
+pub use self::values::{ClusterSettings, SettingOrigin};
+pub use crate::setting_names::{ACCEPT_PREFIX, SUPER_USERS};
+pub use crate::setting_role::{SettingOwner, SettingRole, is_compared, role_of, roles};

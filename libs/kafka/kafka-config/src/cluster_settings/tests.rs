@@ -26,7 +26,7 @@ fn mismatches(brokers: &[&str], controllers: &ClusterSettings) -> Vec<SettingMis
 #[test]
 fn every_setting_of_kafka_is_classified_once() {
     let classified: BTreeSet<&str> = roles().map(|row| row.name).collect();
-    assert_eq!(classified.len(), role::TABLE.lines().count() - 1, "a line is malformed or repeated");
+    assert_eq!(classified.len(), crate::setting_role::TABLE.lines().count() - 1, "a line is malformed or repeated");
     let of_authorizers = ["super.users", "allow.everyone.if.no.acl.found"];
     let known: BTreeSet<&str> = ConfigDefs::broker().iter().map(|def| def.name).chain(of_authorizers).collect();
     let unmatched: Vec<_> = known.symmetric_difference(&classified).collect();

@@ -4,20 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::LazyLock;
 
-use super::role::{SettingOwner, is_compared, role_of, roles};
 use crate::definitions::{ConfigDefs, convert_to_millis};
 use crate::is_secret;
 use crate::kraft_mode::STANDARD_AUTHORIZER;
 use crate::kraft_mode::removed::advice;
 use crate::providers::has_reference;
-
-/// With this prefix before a setting's name, and the value `true`, the controllers' file accepts that its value of that
-/// setting is not the brokers'.
-pub const ACCEPT_PREFIX: &str = "zk2kraft.accept.";
+use crate::setting_names::{ACCEPT_PREFIX, SUPER_USERS};
+use crate::setting_role::{SettingOwner, is_compared, role_of, roles};
 
 pub(super) const AUTHORIZER: &str = "authorizer.class.name";
-/// Kafka's setting for the users whom no ACL restricts, separated by semicolons.
-pub const SUPER_USERS: &str = "super.users";
 pub(super) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const TIMESTAMP_DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
 

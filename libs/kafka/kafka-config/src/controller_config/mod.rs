@@ -13,16 +13,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use metadata_core::id::NodeId;
 
 pub use self::ignored::find_ignored_settings;
 pub use self::quorum::{PeerProtocol, QuorumConfig};
+pub use crate::broker_config::BROKER_SESSION_DEFAULT;
 use crate::{ConfigError, Properties, QuorumVoters, parse_host_port};
-
-/// Kafka's default for `broker.session.timeout.ms`.
-pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 
 /// The least and the most heap in MiB that a controller gets. Each partition adds 12 KiB: with 200,000 of them a
 /// controller has used 3.1 GiB in all (`docs/evidence/proof.md`).

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::{invalid, keys, parse};
-use crate::cluster_settings::ACCEPT_PREFIX;
+use crate::setting_names::ACCEPT_PREFIX;
 use crate::{
     BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol, parse_host_port, resolve, split_address,
 };

@@ -40,9 +40,10 @@ use self::removed::advice;
 pub use self::startable::find_refusals;
 pub use self::voter::VoterListener;
 pub use self::with_controllers::in_kraft_mode;
-use crate::cluster_settings::{SUPER_USERS, SettingOwner, role_of};
 use crate::controller_config::keys::BROKER_SESSION;
 use crate::definitions::{ConfigDefs, ConfigType};
+use crate::setting_names::SUPER_USERS;
+use crate::setting_role::{SettingOwner, role_of};
 use crate::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol, is_secret};
 
 /// The minimum of `log.segment.bytes` in Kafka 4.x (KIP-1030).

@@ -5,7 +5,7 @@ use kafka_protocol::protocol::{Message as _, Request as _};
 use metadata_core::id::NodeId;
 
 use super::link::BrokerLink;
-use crate::server::fuzzing::scripted_stream;
+use crate::scripted_stream::scripted_stream;
 
 /// Sends the request with this API `key`, if it is one that controllers send, and reads `response`, which begins with its length.
 pub async fn read_response(key: i16, version: i16, response: &[u8]) {

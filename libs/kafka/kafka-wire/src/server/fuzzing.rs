@@ -1,6 +1,5 @@
 //! Whole connections whose bytes are known in advance.
 
-use std::io::Cursor;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
 
@@ -12,7 +11,6 @@ use kafka_protocol::messages::{ApiVersionsResponse, MetadataResponse};
 use metadata_core::id::NodeId;
 use metadata_core::secret::Secret;
 use parking_lot::Mutex;
-use tokio::io::{join, sink};
 
 use super::connection::{RequestExchange, authenticate_and_serve};
 use super::lanes::RequestLanes;
@@ -24,14 +22,10 @@ use super::{
 };
 use crate::error::ConnectionError;
 use crate::network::ConnectionStream;
+use crate::scripted_stream::scripted_stream;
 use crate::server::error_response;
 
 const CLIENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
-
-/// A connection on which `bytes` arrive, and which takes whatever is sent.
-pub(crate) fn scripted_stream(bytes: &[u8]) -> Box<dyn ConnectionStream> {
-    Box::new(join(Cursor::new(bytes.to_vec()), sink()))
-}
 
 /// Opens envelopes, and refuses every request.
 struct RefusingService;

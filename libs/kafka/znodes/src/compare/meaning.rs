@@ -6,7 +6,7 @@ use metadata_core::id::{PartitionEpoch, ProducerId};
 use metadata_core::producer_ids::ReservedRange;
 
 use super::CompareContext;
-use crate::project::ExpectedZnode;
+use crate::expected_znode::ExpectedZnode;
 use crate::znode::acl::AclZnode;
 use crate::znode::config::ConfigZnode;
 use crate::znode::partition::PartitionState;

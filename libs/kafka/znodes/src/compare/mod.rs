@@ -37,7 +37,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::projection::{EntityDifference, FamilyCounts, StoreComparison};
 
 pub(crate) use self::redact::looks_secret;
-use crate::project::{ExpectedZnode, ProjectionContext};
+use crate::expected_znode::ExpectedZnode;
 use crate::znode::Znode;
 use crate::znode::password::PasswordSecret;
 use crate::znode::path::{ZnodeFamily, ZnodeKind, walk_order};
@@ -51,12 +51,6 @@ pub struct CompareContext {
     pub secret: Option<PasswordSecret>,
     /// The metadata version at which Kafka's own controllers have written the znodes, if they have.
     pub written_by_kafka: Option<MetadataVersion>,
-}
-
-impl From<&ProjectionContext> for CompareContext {
-    fn from(context: &ProjectionContext) -> Self {
-        Self { zk_epoch: context.zk_epoch, secret: context.secret.clone(), written_by_kafka: None }
-    }
 }
 
 impl CompareContext {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::CompareContext;
 use super::meaning::{ZnodeComparison, compare_by_meaning};
-use crate::project::ExpectedZnode;
+use crate::expected_znode::ExpectedZnode;
 use crate::znode::config::ConfigZnode;
 use crate::znode::path::ZnodeKind;
 use crate::znode::{Znode, quota};

@@ -55,11 +55,10 @@ mod tokens;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bytes::Bytes;
 pub use entity::{EntityKind, ProjectedEntity};
-use metadata_core::id::{PartitionEpoch, ZkControllerEpoch};
+use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::{MetadataFamily, MetadataImage};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::store::UnrepresentableEntity;
@@ -69,6 +68,8 @@ pub use planner::notification;
 pub use projector::ImageProjector;
 pub use sync::{SyncPlan, plan_sync};
 
+use crate::compare::CompareContext;
+pub use crate::expected_znode::ExpectedZnode;
 use crate::znode::password::PasswordSecret;
 use crate::znode::path;
 use crate::znode::producer_ids::ProducerIdBlock;
@@ -126,6 +127,12 @@ pub struct ProjectionContext {
     pub settings: SettingsAuthority,
 }
 
+impl From<&ProjectionContext> for CompareContext {
+    fn from(context: &ProjectionContext) -> Self {
+        Self { zk_epoch: context.zk_epoch, secret: context.secret.clone(), written_by_kafka: None }
+    }
+}
+
 /// The operations in order, and what can't be written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProjectionPlan {
@@ -147,35 +154,6 @@ impl ProjectionPlan {
         ops.filter(|(_, op)| self.withheld.contains(&op.entity))
             .map(|(index, _)| (index, OpReplacement::Nothing))
             .collect()
-    }
-}
-
-/// A znode as it should be.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ExpectedZnode {
-    /// The znode's path.
-    pub path: Arc<str>,
-    /// The znode's data, `None` for a container.
-    pub data: Option<Bytes>,
-    /// The partition's epoch if this is a partition's state: the znode's version should be equal to it.
-    pub partition_epoch: Option<PartitionEpoch>,
-}
-
-impl ExpectedZnode {
-    fn container(path: impl Into<Arc<str>>) -> Self {
-        Self { path: path.into(), data: None, partition_epoch: None }
-    }
-
-    fn with_data(path: impl Into<Arc<str>>, data: Bytes) -> Self {
-        Self { path: path.into(), data: Some(data), partition_epoch: None }
-    }
-}
-
-/// Shows only sizes, because the data may contain credentials.
-impl std::fmt::Debug for ExpectedZnode {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let size = self.data.as_ref().map_or(0, Bytes::len);
-        write!(f, "{} ({size} bytes)", self.path)
     }
 }
 

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use super::{
     BrokerRestart, FileContent, FileRights, MachineChange, MachineChanger, MachineStep, StepAction, locate_parent,
 };
-use crate::hosts::parse_process;
 use crate::machine::{ScriptOutput, ShellScript, checksum};
+use crate::process_report::parse_process;
 use crate::setup::MigrationFolder;
 
 /// The folder with the files that the steps name, beside `zk2kraft.toml`.

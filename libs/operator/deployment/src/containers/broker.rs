@@ -22,11 +22,12 @@ use super::{FUNCTIONS, TriedImage};
 use crate::change::{MachineChange, MachineChanger as _, MachineStep, RootShell};
 use crate::hosts::broker_files::LogFiles;
 use crate::hosts::counters::{BrokerCounters, assemble_reading, read_metrics};
+use crate::hosts::describe_failure;
 use crate::hosts::inspection::{add_conditions, try_ports};
 use crate::hosts::log_listing::read_log_directory;
 use crate::hosts::refusal_log::list_summaries;
-use crate::hosts::{describe_failure, parse_process};
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, checksum};
+use crate::process_report::parse_process;
 use crate::restart::disks::{BrokerDisks, describe_leftover_log};
 use crate::setup::{BrokerIdentity, BrokerMachine};
 

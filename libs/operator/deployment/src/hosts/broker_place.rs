@@ -11,8 +11,8 @@ use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerState, UnusedFile};
 
 use super::broker::FUNCTIONS;
-use super::launch::parse_process;
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
+use crate::process_report::parse_process;
 use crate::setup::{FILE_NAME, MigrationFile};
 
 /// The file that has a broker start the new release: the drop-in for its service, or else a script.

@@ -12,8 +12,8 @@ use super::controller::UNITS;
 use super::units::{controller_unit, kafka_service, render_hand_over_units};
 use super::{ControllerHost, OwnProgram};
 use crate::change::{FileContent, FileRights, MachineChange, MachineStep, StepAction, locate_parent};
-use crate::kubernetes::{START_COMMAND, STOP_COMMAND};
 use crate::machine::encode;
+use crate::pod_commands::{START_COMMAND, STOP_COMMAND};
 use crate::setup::CommandPlaceholders;
 
 /// The commands that start and stop the two controllers.

@@ -36,7 +36,6 @@ pub use self::broker::BrokerHost;
 pub use self::broker_place::{BrokerPlace, locate_starter};
 pub use self::controller::{ControllerHost, OwnProgram};
 pub use self::inspection::describe_failure;
-pub(crate) use self::launch::parse_process;
 pub use self::launch::{describe_first_restart, describe_settings_changes};
 pub(crate) use self::tried_brokers::TriedBrokers;
 pub(crate) use self::units::kafka_service;

@@ -7,9 +7,6 @@ use super::manifests::{push, select};
 use super::selectors::has_labels;
 use super::{StatefulSetSection, list, text};
 
-/// The file with that template, beside `zk2kraft.toml`.
-pub const POD_TEMPLATE_FILE: &str = "controller-pod.yaml";
-
 pub(super) const HEADING: &str = "\
 # The pods of the three controllers, which stay after the migration. This was begun from the brokers' pods: edit it before
 # `zk2kraft migrate` creates them. The image, the command and the volumes for data and settings are added for you.

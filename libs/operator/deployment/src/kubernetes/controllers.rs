@@ -20,11 +20,6 @@ use crate::setup::MigrationSetup;
 
 const SUPERVISOR: &str = include_str!("supervisor.sh");
 
-/// The commands for [`SUPERVISOR`]. `{config}` is the controller's file.
-pub(crate) const START_COMMAND: &str = "touch \"$(dirname {config})/enabled\"";
-pub(crate) const STOP_COMMAND: &str = "rm -f \"$(dirname {config})/enabled\"; pid=; \
-    while [ -e /tmp/controller.pid ]; do [ -n \"$pid\" ] || { pid=$(cat /tmp/controller.pid) && kill $pid; }; sleep 0.1; done";
-
 const DURING_MIGRATION: &str = "manifests/controllers-during-migration.yaml";
 
 /// Whether the controllers' StatefulSet has anything of ours.

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use checks::MachineFault;
 use serde_json::Value;
 
-use super::controller_pod::{NODE_KEY, POD_TEMPLATE_FILE, ZONE_KEY};
+use super::controller_pod::{NODE_KEY, ZONE_KEY};
 use super::selectors::is_selected;
 use super::{list, text};
+use crate::file_names::POD_TEMPLATE_FILE;
 
 const GUIDE: &str = "docs/guides/kubernetes.md";
 

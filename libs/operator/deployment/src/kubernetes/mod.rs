@@ -30,11 +30,10 @@ mod snapshot;
 use serde_json::Value;
 
 pub use self::brokers::BrokerPods;
-pub use self::controller_pod::POD_TEMPLATE_FILE;
 pub use self::controllers::ControllerSet;
-pub(crate) use self::controllers::{START_COMMAND, STOP_COMMAND};
 pub use self::setup::FoundStatefulSet;
-pub(crate) use self::setup::StatefulSetSection;
+pub use crate::file_names::POD_TEMPLATE_FILE;
+use crate::setup::StatefulSetSection;
 
 /// The entries of a list that may be absent.
 fn list(value: &Value) -> impl Iterator<Item = &Value> {

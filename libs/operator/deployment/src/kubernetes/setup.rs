@@ -6,10 +6,9 @@ use diagnostics::Failure;
 use futures::future::try_join_all;
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::ShellArgument as _;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::controller_pod::{BrokerModel, HEADING, POD_TEMPLATE_FILE};
+use super::controller_pod::{BrokerModel, HEADING};
 use super::controllers::is_ours;
 use super::kubectl::Kubectl;
 use super::managers::refuse_unfit;
@@ -17,35 +16,14 @@ use super::smoke_test::SmokeTestPod;
 use super::snapshot::SetSnapshot;
 use super::{list, text};
 use crate::containers::{ContainerBroker, begin_script};
+use crate::file_names::POD_TEMPLATE_FILE;
 use crate::hosts::inspection::try_ports;
 use crate::machine::RemoteMachine;
-use crate::setup::{ControllersSection, MigrationFile, MigrationFolder};
+use crate::setup::{ControllersSection, MigrationFile, MigrationFolder, StatefulSetSection};
 
 /// The user of the controllers if the brokers run as root. Apache's image has that one.
 const USER_BESIDE_ROOT: u32 = 1000;
 const CONTROLLERS: usize = 3;
-
-/// The StatefulSet of the brokers.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct StatefulSetSection {
-    /// That of `kubectl`; empty for the current one.
-    pub(crate) context: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-    /// The name of the broker's container in each pod.
-    pub(crate) container: String,
-    /// The image that brokers and controllers will run.
-    pub image: String,
-    /// The size and the class of each controller's volume.
-    pub storage: String,
-    pub(crate) storage_class: Option<String>,
-    /// A command that prints the operator's manifests.
-    pub(crate) source: Option<String>,
-    /// What a test runs in place of `kubectl`.
-    #[serde(skip)]
-    pub(crate) stand_in: Option<String>,
-}
 
 impl StatefulSetSection {
     pub(super) fn kubectl(&self) -> Kubectl<'_> {

@@ -7,7 +7,7 @@ use launch::JavaRuntime;
 use metadata_core::shell_command;
 
 use super::{ScriptOutput, is_shell_safe};
-use crate::setup::FILE_NAME;
+use crate::file_names::FILE_NAME;
 
 /// Where a Java was found, from the most to the least preferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,9 +19,7 @@ use super::certificates::{
 };
 use super::controller_file::{FURTHER_KEYSTORE, QUORUM_AUTHORITY, quorum_keystore};
 use super::migration_file::MigrationFile;
-
-/// The file that describes a migration.
-pub const FILE_NAME: &str = "zk2kraft.toml";
+use crate::file_names::FILE_NAME;
 
 /// The lines with secrets that every controller gets.
 pub(super) const SECRET_LINES: &str = "controllers.properties";

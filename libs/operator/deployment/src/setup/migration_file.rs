@@ -8,12 +8,11 @@ use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{ConfigError, Properties, SecurityProtocol};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use toml::Value;
 
 use super::SECRETS;
 use super::addresses::ListenerAddresses;
-use crate::kubernetes::StatefulSetSection;
 use crate::machine::is_shell_safe;
 
 /// The default start of a controller's port range.
@@ -88,6 +87,28 @@ pub struct ControllersSection {
     /// Options for Java that Kafka's controllers get, such as those for a JMX port. `{host}` stands for each one's machine.
     #[serde(default)]
     pub add_options: Vec<String>,
+}
+
+/// The StatefulSet of the brokers.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StatefulSetSection {
+    /// That of `kubectl`; empty for the current one.
+    pub(crate) context: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    /// The name of the broker's container in each pod.
+    pub(crate) container: String,
+    /// The image that brokers and controllers will run.
+    pub image: String,
+    /// The size and the class of each controller's volume.
+    pub storage: String,
+    pub(crate) storage_class: Option<String>,
+    /// A command that prints the operator's manifests.
+    pub(crate) source: Option<String>,
+    /// What a test runs in place of `kubectl`.
+    #[serde(skip)]
+    pub(crate) stand_in: Option<String>,
 }
 
 /// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in

@@ -20,15 +20,16 @@ pub use self::addresses::QUORUM;
 pub use self::broker_machine::{BrokerIdentity, BrokerMachine};
 pub use self::controller_file::SECRETS;
 pub use self::draft::ControllerDraft;
-pub use self::folder::{FILE_NAME, MigrationFolder};
-pub(crate) use self::migration_file::CommandPlaceholders;
+pub use self::folder::MigrationFolder;
 #[cfg(any(test, feature = "testkit"))]
 pub use self::migration_file::example_file;
 pub use self::migration_file::{
     BROKER_DIRECTORY, BrokersSection, CommandsSection, ControllerPort, ControllersSection, FIRST_PORT, MigrationFile,
 };
+pub(crate) use self::migration_file::{CommandPlaceholders, StatefulSetSection};
 pub use self::migration_setup::MigrationSetup;
 pub use self::recovery::SavedSetup;
+pub use crate::file_names::FILE_NAME;
 
 /// This many random hexadecimal digits.
 pub fn generate_digits(count: usize) -> Result<String, diagnostics::Failure> {

@@ -173,7 +173,7 @@ mod on_files {
     use std::fs;
 
     use super::*;
-    use crate::kubernetes::StatefulSetSection;
+    use crate::setup::StatefulSetSection;
 
     #[tokio::test]
     async fn a_rebuilt_file_runs_nothing_here_and_shows_what_it_would_run_or_open() {

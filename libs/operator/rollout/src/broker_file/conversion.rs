@@ -6,9 +6,9 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::message_code::MessageCode;
 
-use super::ConfigFile;
 use super::edits::split_entries;
 use super::migration_block::sum_up;
+use crate::config_file::ConfigFile;
 use crate::port::BrokerState;
 
 /// After the migration this line is all that remembers the old file.

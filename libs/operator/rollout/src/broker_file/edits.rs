@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use diagnostics::Failure;
 use kafka_config::Properties;
 
-use super::ConfigFile;
+use crate::config_file::ConfigFile;
 use crate::port::{BrokerState, UnusedFile};
 
 /// The beginnings of keys that a broker on ZooKeeper refuses, or that have another meaning there.

@@ -6,7 +6,7 @@ use kafka_config::Properties;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;
 
-use super::ConfigFile;
+use crate::config_file::ConfigFile;
 
 const ENABLE: &str = "zookeeper.metadata.migration.enable";
 const FIRST_LINE: &str = "# Migration settings. A rollback removes these lines, so put your own changes below them.\n";

@@ -10,7 +10,7 @@ use metadata_core::id::NodeId;
 use tokio::time::Instant;
 
 use super::ClientReading;
-use crate::broker_file::ConfigFile;
+use crate::config_file::ConfigFile;
 
 /// What a broker's machine shows. It does not show in which mode a process runs, because any file may have been
 /// replaced since its start: only the controllers and ZooKeeper know that.

@@ -15,8 +15,6 @@ mod tally;
 mod tests;
 mod wording;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport};
 use control_protocol::verdict::{ClientAnswer, RollCall};
 use diagnostics::{Failure, format_duration};
@@ -38,18 +36,6 @@ use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 /// How many names a row has after a restart, and in a whole roll call.
 const BRIEF_NAMES_MAX: usize = 3;
 const NAMES_MAX: usize = 10;
-
-/// What a run has said of the clients already.
-#[derive(Default)]
-pub(crate) struct ShownVerdicts {
-    broker: Option<NodeId>,
-    lines: BTreeSet<String>,
-    latest: Option<RollCall>,
-    /// The one before the point of no return, if it has let the migration go on.
-    passed: Option<RollCall>,
-    /// What each broker had counted at the latest one.
-    counters: BTreeMap<NodeId, ClientCounters>,
-}
 
 impl Rollout<'_> {
     /// The roll call that this run has taken last.

@@ -6,7 +6,7 @@ use metadata_core::secret::Secret;
 
 use super::scram::ScramClient;
 use super::{BrokerLink, SaslCredentials, SaslLogin, SaslMechanism, authenticate};
-use crate::server::fuzzing::scripted_stream;
+use crate::scripted_stream::scripted_stream;
 
 /// Logs in at a `broker` that sends these frames.
 pub async fn log_in_with_plain(broker: &[u8]) {

@@ -10,10 +10,10 @@ use launch::{
 };
 use metadata_core::shell_command;
 
-use super::parse_process;
 use super::smoke_test::{SmokeTestOutcome, try_launch};
 use crate::hosts::{BrokerHost, describe_failure};
 use crate::machine::{ScriptOutput, ShellScript, encode};
+use crate::process_report::parse_process;
 use crate::setup::FILE_NAME;
 
 /// A launch, and the process from which it was derived.

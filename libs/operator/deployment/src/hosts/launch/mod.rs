@@ -1,6 +1,6 @@
 //! The edge of the crate [`launch`]: reads what it needs, and tries what it derives.
 //!
-//! - `process` turns the report of `process.sh` into a value, and `broker` makes a broker's new launch from that;
+//! - `broker` makes a broker's new launch from the report of `process.sh`, which `crate::process_report` parses;
 //! - `smoke_test` runs a launch beside the server that it will replace, and `way_back` does that for the old one;
 //! - `changes` words the difference, and `controller` has the service of Kafka's controller, for which `exporter` reads how
 //!   the brokers are watched.
@@ -9,11 +9,9 @@ mod broker;
 mod changes;
 mod controller;
 mod exporter;
-mod process;
 mod smoke_test;
 mod way_back;
 
 pub(super) use self::broker::BrokerLaunch;
 pub(super) use self::changes::describe_changes;
 pub use self::changes::{describe_first_restart, describe_settings_changes};
-pub(crate) use self::process::parse_process;

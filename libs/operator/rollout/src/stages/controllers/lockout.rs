@@ -10,7 +10,7 @@ use kafka_config::{Properties, SecurityProtocol, jaas};
 use metadata_core::id::NodeId;
 
 use crate::ClusterSurvey;
-use crate::broker_file::ConfigFile;
+use crate::config_file::ConfigFile;
 use crate::port::{BrokerState, OutdatedFiles};
 use crate::wording::name_brokers_with_verb;
 

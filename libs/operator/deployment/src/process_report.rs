@@ -1,4 +1,4 @@
-//! Reads the report of `describe_process`.
+//! Reads the report of `describe_process` in `machine/process.sh`.
 
 use launch::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
 

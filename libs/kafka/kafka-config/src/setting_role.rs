@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-pub(super) const TABLE: &str = include_str!("../../data/setting-roles.tsv");
+pub(crate) const TABLE: &str = include_str!("../data/setting-roles.tsv");
 
 /// A test checks that every line parses, so no row is lost here.
 static ROLES: LazyLock<BTreeMap<&'static str, SettingRole>> =

@@ -1,10 +1,12 @@
 //! When brokers were being restarted.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::moves::PAUSE_MAX;
+/// The longest pause of an offset that counts as busy.
+pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(15);
 
 /// Each period begins with a permit, and ends when the broker leads its partitions again.
 #[derive(Debug, Clone, Default)]
@@ -27,21 +29,21 @@ impl RestartPeriods {
     }
 
     /// The last one that is over.
-    pub(super) fn last(&self) -> Option<Range<Instant>> {
+    pub(crate) fn last(&self) -> Option<Range<Instant>> {
         self.0.iter().rev().find_map(|(begin, end)| Some(*begin..(*end)?))
     }
 
     /// The end of the last one, unless that is under way.
-    pub(super) fn last_end(&self) -> Option<Instant> {
+    pub(crate) fn last_end(&self) -> Option<Instant> {
         self.0.last()?.1
     }
 
-    pub(super) fn is_any_between(&self, from: Instant, to: Instant) -> bool {
+    pub(crate) fn is_any_between(&self, from: Instant, to: Instant) -> bool {
         self.0.iter().rev().any(|(begin, end)| *begin <= to && end.is_none_or(|end| from <= end))
     }
 
     /// Whether something that has stood still since this moment was still in order when the first restart began.
-    pub(super) fn has_any_preceded(&self, stop: Instant) -> bool {
+    pub(crate) fn has_any_preceded(&self, stop: Instant) -> bool {
         self.0.first().is_some_and(|(begin, _)| *begin <= stop + PAUSE_MAX)
     }
 }

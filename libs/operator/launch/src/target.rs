@@ -1,0 +1,43 @@
+//! The release and the Java that a broker is to run.
+
+/// An installed Java.
+#[derive(Debug, Clone, Default)]
+pub struct JavaRuntime {
+    /// The folder with `bin/java`.
+    pub home: String,
+    /// Its major version, such as 8 or 17.
+    pub version: u32,
+    /// Whether the broker runs with it now.
+    pub is_the_brokers: bool,
+}
+
+/// What a broker is to run. Every path is absolute, and needs no quoting.
+#[derive(Clone, Default)]
+pub struct LaunchTarget<'a> {
+    /// The folder of the release.
+    pub release: &'a str,
+    /// The names of its jars.
+    pub jars: &'a [String],
+    /// Its Java.
+    pub java: JavaRuntime,
+    /// The broker's file from then on.
+    pub config: &'a str,
+    /// The one that it has now.
+    pub old_config: &'a str,
+    /// Where [`LaunchPlan::environment`](crate::LaunchPlan::environment) will be.
+    pub environment_file: &'a str,
+    /// Options for Java that it gets beside its own.
+    pub added_options: &'a [String],
+    /// The beginnings of options that it loses.
+    pub dropped_options: &'a [String],
+}
+
+impl LaunchTarget<'_> {
+    pub(crate) fn start_script(&self) -> String {
+        format!("{}/bin/kafka-server-start.sh", self.release)
+    }
+
+    pub(crate) fn drops(&self, option: &str) -> bool {
+        crate::java_options::is_dropped(option, self.dropped_options)
+    }
+}
