@@ -64,7 +64,7 @@ impl fmt::Display for BrokerListener {
 /// A broker that is alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerPresence {
-    /// Where the fact comes from, and all others below.
+    /// Where the facts in the other fields come from.
     pub source: BrokerSource,
     /// By listener name, in upper case.
     pub endpoints: BTreeMap<String, BrokerListener>,

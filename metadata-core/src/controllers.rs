@@ -60,12 +60,12 @@ pub struct ControllerAnnouncement {
     pub settings: BTreeMap<String, String>,
 }
 
-/// How much brokers in ZooKeeper mode have acknowledged of what the active controller sends them.
+/// How far brokers in ZooKeeper mode have acknowledged the active controller's requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropagationProgress {
     /// The controller epoch in ZooKeeper under which it was sent.
     pub zk_epoch: ZkControllerEpoch,
-    /// For each broker, with the epoch of its registration: up to where it has taken the log (exclusive).
+    /// For each broker: the epoch of its registration, and the offset up to which it has acknowledged changes (exclusive).
     pub brokers: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
 }
 
@@ -74,14 +74,14 @@ pub trait PeerAnnouncer: Send + Sync {
     /// Announces whether this controller reaches ZooKeeper.
     fn announce_zookeeper_reachable(&self, reachable: bool);
 
-    /// Announces how much brokers have taken of what this controller sends them, so that the next active controller can
+    /// Announces how far brokers have acknowledged this controller's requests, so that the next active controller can
     /// send them only what they lack.
     fn announce_progress(&self, taken: PropagationProgress) {
         let _ = taken;
     }
 
     /// The last such announcement of the previous active controller, as far as it was received here. It may be
-    /// outdated: brokers may have taken more since.
+    /// outdated: brokers may have acknowledged more since.
     fn previous_leader_progress(&self) -> Option<PropagationProgress> {
         None
     }

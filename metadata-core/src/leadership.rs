@@ -56,7 +56,7 @@ pub enum StoreFence {
     Token(u128),
 }
 
-/// Both halves: the leadership of the quorum, and the fence that the store returned for it.
+/// The right to write to a store: the leadership of the quorum, and the fence that the store returned for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct StoreLeadership {
     /// The leadership of the quorum.

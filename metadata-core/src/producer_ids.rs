@@ -11,7 +11,7 @@ use crate::id::ProducerId;
 use crate::record::{ProducerIdsRecord, VersionedRecord};
 
 /// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
-/// thousand blocks. The ids suffice for nine million million such steps.
+/// thousand blocks. There are enough ids to skip that many nine trillion times.
 pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
 /// The ids in a range. They last three years at 10,000 new producers a second, and there are ranges for four million reservations.

@@ -400,7 +400,8 @@ pub trait StoreWriter: Send {
     /// Reserves producer ids for the log, if brokers may take ids from this store themselves. The log must then move to the
     /// returned range, which is above every id that was handed out. `None` if the log can go on as it is, which is the default.
     ///
-    /// With the log's `next` id, a range that it has is kept unless the store went back in time. With `None` a new one is reserved.
+    /// `next` is the log's next producer id. If that is in a reserved range, the log keeps the range unless the store went back
+    /// in time, for example with a restore. If `next` is `None`, a new range is reserved.
     ///
     /// # Errors
     /// As for [`Self::barrier`]. A range may have been reserved all the same, and then stays unused.

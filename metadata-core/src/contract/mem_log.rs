@@ -182,7 +182,7 @@ impl MemLog {
         self.state().reply_lost = count;
     }
 
-    /// Keeps only the present image, as after a snapshot, whatever is held.
+    /// Keeps only the present image, as after a snapshot. It ignores any hold on older records.
     pub fn purge(&self) {
         let mut state = self.state();
         state.start = state.end();

@@ -104,7 +104,7 @@ pub enum StoreMutant {
     SyncAheadIsFinished,
     /// Deletions in this family are not applied.
     DeletesForgotten(DeletableFamily),
-    /// A store that claims to be lossless loses this.
+    /// A store that claims to be lossless loses this kind of metadata.
     Loses(KraftOnly),
 }
 

@@ -99,7 +99,8 @@ impl ClusterImage {
         self.listed_controllers.iter().map(|(id, registration)| (*id, registration))
     }
 
-    /// The records that remove those. Kafka's controllers must never find one, because they would assign replicas to it.
+    /// The records that unregister [`Self::listed_controllers`]. Kafka's controllers must never find such a registration,
+    /// because they would assign replicas to it.
     pub fn unlist_controllers(&self) -> impl Iterator<Item = UnregisterBrokerRecord> {
         self.listed_controllers.keys().map(|id| UnregisterBrokerRecord {
             broker_id: *id,

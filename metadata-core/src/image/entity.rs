@@ -263,7 +263,7 @@ impl AccessControlEntry {
 pub struct AclsImage {
     entries: OrdMap<AclId, Arc<AccessControlEntry>>,
     by_pattern: OrdMap<ResourcePattern, OrdSet<AclId>>,
-    /// How many entries that apply to one host each principal has.
+    /// For each principal, the number of its entries that apply to one host only.
     host_entry_counts: OrdMap<Arc<str>, usize>,
 }
 

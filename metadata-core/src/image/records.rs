@@ -205,7 +205,7 @@ impl MetadataImage {
 
     /// The records that delete a topic: its removal, and then one for each of its configs.
     ///
-    /// The first implies the others. But if a broker of Kafka 3.8 or later reads a config and the removal of its topic at
+    /// Removing the topic should remove its configs too. But if a broker of Kafka 3.8 or later reads a config and the removal of its topic at
     /// once, as it does when it starts, it keeps the config, and applies it to the next topic of that name
     /// (`ConfigurationsDelta.replay`).
     pub fn topic_removal(&self, topic_id: TopicId) -> Vec<MetadataRecord> {

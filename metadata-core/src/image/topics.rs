@@ -92,7 +92,7 @@ impl TopicsImage {
         self.partitions.iter().map(|(key, registration)| (*key, registration))
     }
 
-    /// Answers about all partitions that need no walk over them.
+    /// Statistics over all partitions. They are kept up to date, so reading them is cheap.
     pub fn tally(&self) -> &PartitionTally {
         &self.tally
     }
