@@ -23,7 +23,7 @@ fn report(
         sessions: &BrokerSessions::new(),
         settings: &RegistrySettings::new("MkU3OEVBNTcwNTJENDM2Qg", MetadataVersion::V3_9_IV0, NodeId(3000)),
     };
-    match assess(&view, &replicas, service).verdict {
+    match assess(&view, &replicas, service).readiness {
         ClaimReadiness::Ready { unserved, .. } => writeln!(out, "ready; {} brokers will not be served", unserved.len()),
         ClaimReadiness::Waiting(brokers) => {
             for broker in brokers {

@@ -91,7 +91,7 @@ pub struct BrokerReadiness {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadinessAssessment {
     /// Whether the claim may go on.
-    pub verdict: ClaimReadiness,
+    pub readiness: ClaimReadiness,
     /// Every broker that is present, registered, or has replicas, in the order of their ids.
     pub brokers: Vec<BrokerReadiness>,
     service: BrokerServiceKind,
@@ -159,7 +159,7 @@ impl ReadinessAssessment {
             })
             .collect();
         let present = brokers.iter().filter(|broker| broker.facts.in_zookeeper).map(|broker| broker.facts.id).collect();
-        Self { verdict: decide_readiness(waiting, present, service), brokers, service }
+        Self { readiness: decide_readiness(waiting, present, service), brokers, service }
     }
 
     /// The brokers that still run in ZooKeeper mode, as far as is known, in the order of their ids: finalization must

@@ -142,7 +142,7 @@ pub struct BrokerRestart {
     pub id: NodeId,
     /// The transaction that created its znode in `/brokers/ids`.
     pub czxid: i64,
-    /// Whether it is still in an ISR that was written before, beside other replicas.
+    /// Whether it is still in an ISR that has other members too, and that was written before this run began.
     pub shares_older_isr: bool,
 }
 
@@ -150,7 +150,7 @@ pub struct BrokerRestart {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackPlan {
     /// The state that was found.
-    pub stage: RollbackStartState,
+    pub start_state: RollbackStartState,
     /// How `/controller_epoch` is raised, if it must be.
     pub raise: Option<RaisedEpoch>,
     /// The version that `/controller_epoch` must still have.
@@ -183,7 +183,7 @@ impl RollbackPlan {
     /// changes for ZooKeeper.
     pub fn must_drain(&self, state: ZkMigrationState) -> bool {
         state == ZkMigrationState::Migration
-            && matches!(self.stage, RollbackStartState::Migrating | RollbackStartState::ControllerLeft)
+            && matches!(self.start_state, RollbackStartState::Migrating | RollbackStartState::ControllerLeft)
     }
 }
 

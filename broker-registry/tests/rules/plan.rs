@@ -547,7 +547,7 @@ fn a_registration_under_another_brokers_id_does_that_broker_no_harm() {
             assert_eq!((world.registered(1), world.epoch(1)), (UNFENCED, epoch), "{stranger:?}");
             assert_eq!(world.kept_out(1), [], "{stranger:?}");
             let assessed = assess(&world.view(), &Default::default(), BrokerServiceKind::Served);
-            assert_eq!(assessed.verdict, ClaimReadiness::Ready { served: 1, unserved: vec![] });
+            assert_eq!(assessed.readiness, ClaimReadiness::Ready { served: 1, unserved: vec![] });
             let shown = |it: &BrokerWarning| matches!(it, BrokerWarning::Refused(_));
             assert!(assessed.brokers[0].warnings.iter().any(shown), "{:?}", assessed.brokers);
         }

@@ -14,7 +14,7 @@ fn assessed(world: &World, assigned: &[(i32, u64)], service: BrokerServiceKind) 
 }
 
 fn waiting(world: &World, assigned: &[(i32, u64)], service: BrokerServiceKind) -> Vec<(i32, UnreadyReason)> {
-    match assessed(world, assigned, service).verdict {
+    match assessed(world, assigned, service).readiness {
         ClaimReadiness::Ready { .. } => Vec::new(),
         ClaimReadiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
     }
@@ -56,7 +56,7 @@ fn who_is_there_and_who_has_replicas_decides_first() {
 fn every_reason_names_the_broker_and_what_is_wrong() {
     let mut world = World::new();
     world.come(2, 5);
-    let ClaimReadiness::Waiting(unready) = assessed(&world, &[(1, 3)], BrokerServiceKind::None).verdict else {
+    let ClaimReadiness::Waiting(unready) = assessed(&world, &[(1, 3)], BrokerServiceKind::None).readiness else {
         panic!("two brokers are not ready");
     };
     let texts: Vec<_> = unready.iter().map(ToString::to_string).collect();
@@ -72,8 +72,8 @@ fn with_a_channel_brokers_must_be_registered() {
     let not_yet = vec![(1, UnreadyReason::NotRegistered), (2, UnreadyReason::NotRegistered)];
     assert_eq!(waiting(&world, &[(1, 3)], BrokerServiceKind::Served), not_yet);
     world.settle();
-    let verdict = assessed(&world, &[(1, 3)], BrokerServiceKind::Served).verdict;
-    assert_eq!(verdict, ClaimReadiness::Ready { served: 2, unserved: vec![] });
+    let readiness = assessed(&world, &[(1, 3)], BrokerServiceKind::Served).readiness;
+    assert_eq!(readiness, ClaimReadiness::Ready { served: 2, unserved: vec![] });
     // S48: a third broker is known only by its replicas.
     assert_eq!(
         waiting(&world, &[(1, 3), (7, 4)], BrokerServiceKind::Served),
@@ -125,7 +125,7 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
         world.settle();
         let probes = [(NodeId(1), Passed)].into_iter().chain(of_two.map(|result| (NodeId(2), result))).collect();
         let assessment = assessed(&world, &[(1, 3), (2, 3)], BrokerServiceKind::Served).with_probes(&probes);
-        let reasons = match assessment.leaving_out(&left_out.iter().copied().map(NodeId).collect()).verdict {
+        let reasons = match assessment.leaving_out(&left_out.iter().copied().map(NodeId).collect()).readiness {
             ClaimReadiness::Ready { .. } => Vec::new(),
             ClaimReadiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
         };

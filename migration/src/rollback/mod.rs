@@ -24,7 +24,7 @@
 //!
 //! // What was found, what would be deleted, and which brokers should be restarted. Nothing is written.
 //! let plan = plan_rollback(&ports).await?;
-//! println!("{}: {:?}, {:?}", plan.stage.name(), plan.deleted, plan.partitions.mismatch_examples);
+//! println!("{}: {:?}, {:?}", plan.start_state.name(), plan.deleted, plan.partitions.mismatch_examples);
 //!
 //! let done = roll_back(&ports, Some(&handle), RollbackOptions::default()).await?;
 //! println!("controller now: {:?}, not well: {:?}", done.elected, done.describe_problems());

@@ -236,7 +236,7 @@ impl OrderContext {
         }
         // Brokers may have come or gone during the probe.
         let present = WatchState::wait_for_current(self.registry.brokers.subscribe(), "/brokers/ids").await?;
-        Ok(DriverEvent::BrokersJudged(self.registry.assess(&self.log.image(), Some(&present)).verdict))
+        Ok(DriverEvent::BrokersJudged(self.registry.assess(&self.log.image(), Some(&present)).readiness))
     }
 
     /// The order to claim.

@@ -205,7 +205,7 @@ impl ControllerRole for Role {
             return Err(Error::not_applied(ErrorKind::Unsupported, "there is no way back"));
         }
         Ok(RollbackPlan {
-            stage: RollbackStartState::Migrating,
+            start_state: RollbackStartState::Migrating,
             raise: None,
             epoch_zk_version: None,
             deleted: Vec::new(),

@@ -81,7 +81,7 @@ impl ControllerRole for Script {
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         Ok(RollbackPlan {
-            stage: if held { RollbackStartState::RoleHeld } else { RollbackStartState::NothingTaken },
+            start_state: if held { RollbackStartState::RoleHeld } else { RollbackStartState::NothingTaken },
             raise: held.then_some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: Vec::new(),
@@ -178,11 +178,14 @@ async fn a_copy_is_kept_before_the_write_and_the_log_is_sealed_after_it() {
         let script = Script::new(answers, 3);
         let done = roll_back(&ports(&script), None, options()).await.unwrap();
         assert_eq!(script.told(), expected, "{answers:?}");
-        assert_eq!((done.wrote, done.elected, done.plan.stage), (true, Some(NodeId(2)), RollbackStartState::RoleHeld));
+        assert_eq!(
+            (done.wrote, done.elected, done.plan.start_state),
+            (true, Some(NodeId(2)), RollbackStartState::RoleHeld)
+        );
         assert_eq!(done.describe_problems(), [] as [String; 0]);
         // A second run finds nothing to write.
         let again = roll_back(&ports(&script), None, options()).await.unwrap();
-        assert_eq!((again.wrote, again.plan.stage), (false, RollbackStartState::NothingTaken), "{answers:?}");
+        assert_eq!((again.wrote, again.plan.start_state), (false, RollbackStartState::NothingTaken), "{answers:?}");
         assert_eq!(script.told().iter().filter(|it| **it == "write").count(), answers.len());
     }
 }

@@ -106,7 +106,7 @@ impl ObservedZnodes {
             deleted.extend(self.znode_backup(path::CONTROLLER));
         }
         RollbackPlan {
-            stage: start_state,
+            start_state,
             raise,
             epoch_zk_version: self.observed.controller_epoch.map(|epoch| epoch.zk_version),
             deleted,
@@ -251,7 +251,7 @@ mod tests {
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         let plan = RollbackPlan {
-            stage: RollbackStartState::Migrating,
+            start_state: RollbackStartState::Migrating,
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry("/migration", 33), entry("/controller", 0)],

@@ -71,7 +71,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     story.tell(&mut *writer).await.expect("the story");
     let before = zookeeper.dump();
     let planned = plan(&store, &story, 7, true).await;
-    assert_eq!((planned.stage, planned.unfinished.as_deref()), (RollbackStartState::Migrating, None));
+    assert_eq!((planned.start_state, planned.unfinished.as_deref()), (RollbackStartState::Migrating, None));
     let raise = planned.raise.expect("the epoch is raised");
     // The claim set it to 2, and the log is in epoch 7.
     assert_eq!((raise.present, raise.raised), (ZkControllerEpoch(2), ZkControllerEpoch(8)));
@@ -99,7 +99,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     let late = store.claim(&leader(8), &story.log()).await.expect_err("no claim follows");
     assert_eq!(late.kind(), ErrorKind::GovernedElsewhere, "{late}");
     let again = plan(&store, &story, 8, false).await;
-    assert_eq!((again.stage, again.has_writes()), (RollbackStartState::RolledBack, false));
+    assert_eq!((again.start_state, again.has_writes()), (RollbackStartState::RolledBack, false));
     store.roll_back(&again).await.expect("nothing to do");
 }
 
@@ -121,7 +121,7 @@ async fn a_lost_request_or_answer_leaves_all_of_it_or_nothing_and_the_next_plan_
         assert_eq!(!zookeeper.dump().contains_key(MARKER), happened, "{fault:?}");
         let next = plan(&store, &story, 1, true).await;
         let expected = if happened { RollbackStartState::RolledBack } else { RollbackStartState::Migrating };
-        assert_eq!(next.stage, expected, "{fault:?}");
+        assert_eq!(next.start_state, expected, "{fault:?}");
         store.roll_back(&next).await.expect("the rest");
         assert_rolled_back(&zookeeper, "3");
     }
@@ -192,7 +192,7 @@ async fn an_election_between_the_plan_and_the_multi_fails_it_whole() {
     assert_eq!(zookeeper.dump(), before);
     // Only the marker is left then, and the broker that is the active controller is not disturbed.
     let next = plan(&store, &story, 1, false).await;
-    assert_eq!((next.stage, next.raise), (RollbackStartState::MarkerLeft, None));
+    assert_eq!((next.start_state, next.raise), (RollbackStartState::MarkerLeft, None));
     store.roll_back(&next).await.expect("the marker goes");
     let tree = zookeeper.dump();
     assert!(!tree.contains_key(MARKER));
@@ -267,7 +267,7 @@ async fn an_empty_marker_does_not_block_a_rollback() {
     drop(writer);
     zookeeper.foreign(vec![ZkOp::set_data(MARKER, "", None)]).expect("the node is emptied");
     let plan = plan(&zk_store, &story, 1, true).await;
-    assert_eq!(plan.stage, RollbackStartState::ControllerLeft);
+    assert_eq!(plan.start_state, RollbackStartState::ControllerLeft);
     zk_store.roll_back(&plan).await.expect("it is given back");
     assert!(!zookeeper.dump().contains_key(CONTROLLER), "our registration is left");
 }

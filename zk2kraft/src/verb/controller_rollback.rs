@@ -112,10 +112,10 @@ fn summarize(report: &RollbackReport) -> String {
         (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
         (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),
         (false, true, true) => format!("rolled back; {RETRY_HINT}"),
-        (false, true, false) if report.stage == RollbackStartState::NothingTaken && report.data_dir.is_none() => {
+        (false, true, false) if report.start_state == RollbackStartState::NothingTaken && report.data_dir.is_none() => {
             format!("there was nothing to roll back; {RETRY_HINT}")
         }
-        (false, true, false) if report.stage == RollbackStartState::NothingTaken => {
+        (false, true, false) if report.start_state == RollbackStartState::NothingTaken => {
             format!("there was nothing to roll back, and the data directory is sealed; {RETRY_HINT}")
         }
         (false, true, false) => format!("already rolled back; {RETRY_HINT}"),

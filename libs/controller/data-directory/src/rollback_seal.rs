@@ -35,7 +35,8 @@ pub struct RollbackSeal {
     /// When it was done, in milliseconds since 1970; `None` while it may be unfinished.
     pub done_ms: Option<i64>,
     /// The state of the migration when it was begun.
-    pub stage: String,
+    #[serde(rename = "stage")]
+    pub start_state: String,
     /// What `/controller_epoch` was set to.
     pub raised_to: Option<i32>,
     /// The ids of the quorum's controllers, because one of several can't open its log alone to look them up.
@@ -224,7 +225,7 @@ impl SealKeeper {
             version: VERSION,
             begun_ms: TimestampMs::from(SystemTime::now()).0,
             done_ms: None,
-            stage: start_state.to_owned(),
+            start_state: start_state.to_owned(),
             raised_to: None,
             voters: self.voters.iter().map(|id| id.0).collect(),
             kept: Vec::new(),
@@ -244,7 +245,7 @@ impl RollbackKeeper for SealKeeper {
     }
 
     async fn begin(&self, plan: &RollbackPlan) -> Result<()> {
-        let mut seal = self.read_or_new_seal(plan.stage.name())?;
+        let mut seal = self.read_or_new_seal(plan.start_state.name())?;
         let znodes = plan.epoch_znode.iter().chain(&plan.deleted).map(SavedZnode::from).collect();
         seal.kept.push(ZooKeeperBackup { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
         seal.raised_to = plan.raise.map(|raise| raise.raised.0);
@@ -261,7 +262,7 @@ impl RollbackKeeper for SealKeeper {
     }
 
     async fn seal(&self, plan: &RollbackPlan) -> Result<()> {
-        self.mark_done(plan.stage.name())
+        self.mark_done(plan.start_state.name())
     }
 }
 
@@ -287,7 +288,7 @@ mod tests {
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         RollbackPlan {
-            stage: RollbackStartState::Migrating,
+            start_state: RollbackStartState::Migrating,
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry],

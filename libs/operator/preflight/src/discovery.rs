@@ -243,8 +243,8 @@ pub async fn write_setup(
     if let Some(release) = facts.brokers.old_release().filter(|release| release.is_migratable_with_agent()) {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
-            "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it \
-             changes, and the way without it"
+            "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md explains what it \
+             changes, and how to migrate without it"
         ));
     }
 

@@ -8,8 +8,12 @@ use crate::{RollbackReport, describe_kept_topics};
 
 /// What a rollback will do or has done, and what is left to the operator.
 pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
-    let mut lines =
-        vec![format!("{} (log: {}): {}", report.stage.name(), report.migration_state, explain_start_state(report))];
+    let mut lines = vec![format!(
+        "{} (log: {}): {}",
+        report.start_state.name(),
+        report.migration_state,
+        explain_start_state(report)
+    )];
     for (number, step) in report.steps.iter().enumerate() {
         lines.push(format!("{}. {}", number + 1, step.step));
         lines.push(format!("     before: {}", step.before));
@@ -30,7 +34,7 @@ fn describe_version_mismatches(report: &RollbackReport) -> Vec<String> {
         return Vec::new();
     }
 
-    let caveat = if report.stage == RollbackStartState::RolledBack {
+    let caveat = if report.start_state == RollbackStartState::RolledBack {
         "; ignore those that have had an election since the rollback"
     } else {
         ""
@@ -113,7 +117,7 @@ fn describe_aftermath(report: &RollbackReport) -> Vec<String> {
 }
 
 fn explain_start_state(report: &RollbackReport) -> &'static str {
-    match report.stage {
+    match report.start_state {
         RollbackStartState::NothingTaken => "this log never took over anything",
         RollbackStartState::RoleHeld => "the controller role is taken, but nothing is copied",
         RollbackStartState::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",

@@ -228,6 +228,10 @@ mod on_the_fake_zookeeper {
         let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000,3001,3002],"kept":[]}"#;
         std::fs::write(path.join(ROLLBACK_FILE), seal).unwrap();
         let report = roll_back_on_disk(options, data_dir, order).await.unwrap();
-        assert_eq!((report.rolled_back, report.wrote, report.stage.name()), (true, false, "ROLLED_BACK"), "{report:?}");
+        assert_eq!(
+            (report.rolled_back, report.wrote, report.start_state.name()),
+            (true, false, "ROLLED_BACK"),
+            "{report:?}"
+        );
     }
 }

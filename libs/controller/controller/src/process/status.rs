@@ -318,7 +318,7 @@ fn report_controllers(status: &MigrationStatus) -> Vec<ControllerReport> {
 
 fn waits_only_for_brokers(status: &MigrationStatus) -> bool {
     let Some(assessment) = &status.assessment else { return false };
-    let ClaimReadiness::Waiting(brokers) = &assessment.verdict else { return false };
+    let ClaimReadiness::Waiting(brokers) = &assessment.readiness else { return false };
     status.reason == WaitReasons::of(brokers.iter().map(ToString::to_string))
 }
 

@@ -298,7 +298,7 @@ fn obstacles(status: &MigrationStatus, without: &BTreeSet<NodeId>) -> Vec<String
         status.state == DriverState::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
 
     if is_judged && let Some(assessment) = status.assessment.clone() {
-        return match assessment.leaving_out(without).verdict {
+        return match assessment.leaving_out(without).readiness {
             ClaimReadiness::Ready { .. } => Vec::new(),
             ClaimReadiness::Waiting(brokers) => brokers.iter().map(ToString::to_string).collect(),
         };

@@ -260,7 +260,7 @@ impl RollbackContext {
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
     pub(crate) async fn has_claimed_zookeeper(&self) -> Result<bool, Failure> {
         let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
-        Ok(self.run(plan).await?.stage != RollbackStartState::NothingTaken)
+        Ok(self.run(plan).await?.start_state != RollbackStartState::NothingTaken)
     }
 
     /// See [`crate::Controller::roll_back`].

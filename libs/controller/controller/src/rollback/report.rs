@@ -24,7 +24,7 @@ fn report_plan(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPl
         _ => None,
     };
     RollbackReport {
-        stage: plan.stage,
+        start_state: plan.start_state,
         migration_state: state,
         cluster_id: place.cluster_id,
         data_dir: place.data_dir,
@@ -67,7 +67,7 @@ pub(crate) fn report_dry_run(
 ) -> RollbackReport {
     let report = RollbackReport {
         dry_run: true,
-        rolled_back: matches!(plan.stage, RollbackStartState::RolledBack),
+        rolled_back: matches!(plan.start_state, RollbackStartState::RolledBack),
         epoch: now.epoch.map(|epoch| epoch.0),
         elected: now.elected_broker().map(|id| id.0),
         ..report_plan(place, state, plan)
@@ -101,7 +101,7 @@ pub(crate) fn report_outcome(
 
 pub(crate) fn report_nothing_taken(place: RollbackTarget, now: &ActiveZkController) -> RollbackReport {
     let report = RollbackReport {
-        stage: RollbackStartState::NothingTaken,
+        start_state: RollbackStartState::NothingTaken,
         migration_state: ZkMigrationState::None,
         cluster_id: place.cluster_id,
         zookeeper: place.zookeeper,

@@ -156,7 +156,7 @@ impl ClientWatch {
         } else if roll.has_remaining && self.is_learning() {
             verdict.awaited.push(AwaitedEvidence::Baseline);
         } else if verdict.is_compared && self.polled_at < restarts.last_end() {
-            verdict.awaited.push(AwaitedEvidence::FirstLook);
+            verdict.awaited.push(AwaitedEvidence::FirstQuery);
         } else if verdict.is_compared
             && let Some(id) = roll.latest.filter(|id| self.silent.contains(id))
             && restarts.last_end().is_some_and(|end| now - end < UNSEEN_AFTER)

@@ -51,7 +51,7 @@ list_launch_settings() {
     [ -z "$service" ] || { systemctl cat "$service"; systemctl show "$service" --property Requires,Requisite,BindsTo,PartOf; } || true
 }
 
-# Reports a checksum of what a trial of its launch depends on: those settings, each file and each folder of jars that they name, the
+# Reports a checksum of what a smoke test of its launch depends on: those settings, each file and each folder of jars that they name, the
 # release, and the installed Javas. Logs and the contents of other folders are left out, because they change all the time.
 fingerprint_launch() {
     date +%s | emit clock

@@ -21,7 +21,7 @@ find_unused_id() (
 )
 
 # Makes $1 the server's user, or else the user who runs this script. Until that user is created, an unused id stands in for it, because
-# other services run as `nobody`, and could read what a trial is given.
+# other services run as `nobody`, and could read what a smoke test is given.
 set_user() {
     user=${1:-$own_id}
     if user_id=$(id -u "$user" 2>/dev/null); then

@@ -20,7 +20,8 @@ pub enum AwaitedEvidence {
     /// What clients do before the next restart.
     Baseline,
     /// The first query of the brokers after the last restart.
-    FirstLook,
+    #[serde(rename = "first_look")]
+    FirstQuery,
     /// An answer of the broker that was restarted last.
     BrokerAnswer(NodeId),
     /// The next use of topics and groups that may be used any moment.
@@ -43,7 +44,7 @@ impl fmt::Display for AwaitedEvidence {
             Self::Baseline => f.write_str(
                 "the controller is noting what clients do before the next restart, which rarely takes more than a minute",
             ),
-            Self::FirstLook => f.write_str("the brokers have not been asked since the restart"),
+            Self::FirstQuery => f.write_str("the brokers have not been asked since the restart"),
             Self::BrokerAnswer(id) => write!(f, "broker {id} has not answered since its restart"),
             Self::Usage { topics, groups } => {
                 let mut names: Vec<_> = topics.names.iter().map(|name| format!("topic {name}")).collect();
@@ -77,7 +78,7 @@ mod tests {
                 Baseline,
                 "the controller is noting what clients do before the next restart, which rarely takes more than a minute",
             ),
-            (FirstLook, "the brokers have not been asked since the restart"),
+            (FirstQuery, "the brokers have not been asked since the restart"),
             (BrokerAnswer(NodeId(1)), "broker 1 has not answered since its restart"),
             (
                 Usage { topics: names(), groups: names() },

@@ -24,7 +24,7 @@ pub(super) enum SmokeTestOutcome {
 /// The call that runs the script `variables` and then `start`, beside the `running` server. `begin_trial` comes first.
 pub(super) fn try_launch(running: &JavaProcess, variables: &str, start: &ShellCommand) -> ShellCommand {
     let ports = Vec::from_iter(running.ports.iter().map(u16::to_string)).join(" ");
-    let java = encode(include_str!("trial_java.sh"));
+    let java = encode(include_str!("smoke_test_java.sh"));
     let variables = encode(variables);
     let start = encode(start.to_string());
     shell_command!("try_launch {} {} \"$(decode {})\" \"$(decode {})\"", java, ports, variables, start)

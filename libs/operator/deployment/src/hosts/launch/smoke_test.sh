@@ -45,7 +45,7 @@ probe_service() {
     emit status <"$trial/output"
 }
 
-# $1 is the encoded trial_java.sh, and $2 has the ports that are in use. The script $3 sets variables, and $4 starts Kafka.
+# $1 is the encoded smoke_test_java.sh, and $2 has the ports that are in use. The script $3 sets variables, and $4 starts Kafka.
 try_launch() {
     put "$trial/bin/java" "$own_id" 755 "$1"
     run_in_sandbox "$user_id" "$3

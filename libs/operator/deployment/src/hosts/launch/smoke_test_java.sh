@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stands between Kafka's start script and Java while a launch is tried. It notes the command line, and keeps the trial away from the
+# Stands between Kafka's start script and Java during a smoke test. It notes the command line, and keeps the test away from the
 # ports, the logs and the memory of the server that still runs.
 case " $* " in *" kafka.Kafka "*) ;; *) exec "$ZK2KRAFT_JAVA" "$@" ;; esac
 printf '%s\0' "$ZK2KRAFT_JAVA" "$@" >"$ZK2KRAFT_RESULT"
