@@ -22,7 +22,8 @@ use crate::world::{LogPhase, ProcessMode, SimWorld};
 fn check_takeover(world: &mut SimWorld) -> Result<TakeoverReport, Failure> {
     world.reach_leader()?;
     world.quorum.ledger.direction().require(RollDirection::Forward)?;
-    require_all_brokers(world).map(|()| TakeoverReport::default())
+    require_all_brokers(world)?;
+    Ok(TakeoverReport { brokers: world.brokers.keys().copied().collect(), ..TakeoverReport::default() })
 }
 
 fn check_finalization(world: &mut SimWorld) -> Result<FinalizeReport, Failure> {

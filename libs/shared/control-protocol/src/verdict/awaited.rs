@@ -20,7 +20,6 @@ pub enum AwaitedEvidence {
     /// What clients do before the next restart.
     Baseline,
     /// The first query of the brokers after the last restart.
-    #[serde(rename = "first_look")]
     FirstQuery,
     /// An answer of the broker that was restarted last.
     BrokerAnswer(NodeId),
