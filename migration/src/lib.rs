@@ -16,7 +16,9 @@
 //! use migration::{DriverState, Migration, MigrationOptions};
 //!
 //! # tokio::runtime::Runtime::new()?.block_on(async {
-//! let (node, log, store) = (NodeId(3000), MemLog::new(), Arc::new(MemStore::new()));
+//! let node = NodeId(3000);
+//! let log = MemLog::new();
+//! let store = Arc::new(MemStore::new());
 //! log.elect(node);
 //! let options = MigrationOptions::new("MkU3OEVBNTcwNTJENDM2Qg");
 //! let (migration, handle) = Migration::builder(options, Arc::new(log), store).sole_voter(node).without_brokers().build()?;

@@ -64,7 +64,7 @@ async fn what_could_cost_a_replica_is_refused() {
     let mistakes: [(&str, Mistake); 5] = [
         ("broker 2 has replicas", |_, flags| flags.truncate(3)),
         ("settings of broker 2 are not known", |_, flags| flags.truncate(4)),
-        ("nothing of topic lost", |volume, _| fs::create_dir(volume.join("lost-0")).unwrap()),
+        ("no metadata for topic lost", |volume, _| fs::create_dir(volume.join("lost-0")).unwrap()),
         ("was never used", |volume, _| fs::remove_dir_all(volume).and_then(|()| fs::create_dir(volume)).unwrap()),
         ("names 3", |_, flags| flags.push("--quorum-voters=3@k:1".to_owned())),
     ];
