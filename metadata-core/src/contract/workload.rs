@@ -24,20 +24,31 @@ const CLIENTS: [&str; 3] = ["client-1", "client/1@domain", "*"];
 const TOPIC_CONFIGS: [(&str, &str); 3] =
     [("retention.ms", "86400000"), ("cleanup.policy", "compact"), ("max.message.bytes", "1048588")];
 
+// Kafka's codes in the records: `ScramMechanism`, `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
+const SCRAM_SHA_256: i8 = 1;
+const SCRAM_SHA_512: i8 = 2;
+const RESOURCE_TOPIC: i8 = 2;
+const RESOURCE_GROUP: i8 = 3;
+const PATTERN_LITERAL: i8 = 3;
+const PATTERN_PREFIXED: i8 = 4;
+const OPERATION_READ: i8 = 3;
+const PERMISSION_DENY: i8 = 2;
+const PERMISSION_ALLOW: i8 = 3;
+
 /// A stream of changes that any Kafka controller could make and, unless configured otherwise, ZooKeeper can hold.
 /// Deterministic: the changes depend only on the seed and the images.
 #[derive(Debug, Clone)]
 pub struct ChangeWorkload {
     seed: u64,
     random: SplitMix64,
-    made: u64,
+    changes_made: u64,
     kraft: bool,
 }
 
 impl ChangeWorkload {
     /// The workload of this seed.
     pub fn new(seed: u64) -> Self {
-        Self { seed, random: SplitMix64(seed ^ 0x9e37_79b9_7f4a_7c15), made: 0, kraft: false }
+        Self { seed, random: SplitMix64(seed ^ 0x9e37_79b9_7f4a_7c15), changes_made: 0, kraft: false }
     }
 
     /// The workload of this seed, including changes that only KRaft can hold: registrations, finalized features, log
@@ -46,8 +57,8 @@ impl ChangeWorkload {
         Self { kraft: true, ..Self::new(seed) }
     }
 
-    /// The same for a log that ends at `end` (exclusive), so that running a seed again on its own result gives other
-    /// ids.
+    /// Mixes the log's end offset (exclusive) into the random state, so that running a seed again on its own result gives
+    /// different ids.
     pub fn at(mut self, end: Offset) -> Self {
         self.random.0 ^= Self::new(end.0.unsigned_abs()).next_u64();
         self
@@ -94,7 +105,7 @@ impl ChangeWorkload {
 
     /// The next change on `image`: one to a dozen records that belong together.
     pub fn draw_change(&mut self, image: &MetadataImage) -> Vec<VersionedRecord> {
-        self.made += 1;
+        self.changes_made += 1;
         if self.kraft && self.draw_below(3) == 0 {
             let records = self.change_of_kraft(image);
             return records.into_iter().map(|record| at_version(record, MetadataVersion::V4_0_IV1)).collect();
@@ -139,7 +150,7 @@ impl ChangeWorkload {
             2 => "dots.and_underscores",
             _ => "topic",
         };
-        format!("{prefix}-{:x}-{}", self.seed, self.made)
+        format!("{prefix}-{:x}-{}", self.seed, self.changes_made)
     }
 
     fn draw_partition(&mut self, topic_id: TopicId, partition: i32) -> MetadataRecord {
@@ -161,7 +172,7 @@ impl ChangeWorkload {
         let mut name = self.draw_topic_name();
         while image.topics().id(&name).is_some() {
             // The same seed was run on this image before.
-            self.made += 1;
+            self.changes_made += 1;
             name = self.draw_topic_name();
         }
         let topic_id = TopicId(self.uuid());
@@ -188,11 +199,8 @@ impl ChangeWorkload {
     }
 
     fn delete_topic(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let topic = self.draw_topic(image);
-        topic
-            .map(|topic_id| RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into())
-            .into_iter()
-            .collect()
+        let Some(topic_id) = self.draw_topic(image) else { return Vec::new() };
+        vec![RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()]
     }
 
     fn change_partition(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
@@ -267,6 +275,7 @@ impl ChangeWorkload {
         vec![record.into()]
     }
 
+    /// Removes an existing credential in one case of three, and otherwise sets one.
     fn change_scram(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
         let at = self.draw_below(image.scram().len().max(1) * 3);
         if let Some((key, _)) = image.scram().iter().nth(at) {
@@ -280,7 +289,7 @@ impl ChangeWorkload {
         let bytes = |random: u64| random.to_be_bytes().repeat(4);
         let record = UserScramCredentialRecord {
             name: self.pick(&USERS).unwrap_or("alice").to_owned(),
-            mechanism: if self.draw_below(2) == 0 { 1 } else { 2 },
+            mechanism: if self.draw_below(2) == 0 { SCRAM_SHA_256 } else { SCRAM_SHA_512 },
             salt: bytes(self.next_u64()),
             stored_key: bytes(self.next_u64()),
             server_key: bytes(self.next_u64()),
@@ -290,6 +299,7 @@ impl ChangeWorkload {
         vec![record.into()]
     }
 
+    /// Removes an existing ACL in one case of three, and otherwise adds one.
     fn change_acl(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
         let at = self.draw_below(image.acls().len().max(1) * 3);
         if let Some((id, _)) = image.acls().iter().nth(at) {
@@ -298,19 +308,20 @@ impl ChangeWorkload {
         let prefixed = self.draw_below(3) == 0;
         let record = AccessControlEntryRecord {
             id: AclId(self.uuid()),
-            resource_type: if self.draw_below(2) == 0 { 2 } else { 3 },
+            resource_type: if self.draw_below(2) == 0 { RESOURCE_TOPIC } else { RESOURCE_GROUP },
             resource_name: format!("team-{}", self.draw_below(4)),
-            pattern_type: if prefixed { 4 } else { 3 },
+            pattern_type: if prefixed { PATTERN_PREFIXED } else { PATTERN_LITERAL },
             // Entries differ in the principal, because ZooKeeper keeps a set, in which two equal ones would be one.
-            principal: format!("User:{}-{}", self.pick(&USERS).unwrap_or("alice"), self.made),
+            principal: format!("User:{}-{}", self.pick(&USERS).unwrap_or("alice"), self.changes_made),
             host: "*".to_owned(),
-            operation: 3,
-            permission_type: if self.draw_below(5) == 0 { 2 } else { 3 },
+            operation: OPERATION_READ,
+            permission_type: if self.draw_below(5) == 0 { PERMISSION_DENY } else { PERMISSION_ALLOW },
             ..AccessControlEntryRecord::default()
         };
         vec![record.into()]
     }
 
+    /// Removes an existing token in one case of two, and otherwise adds one.
     fn change_token(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
         let at = self.draw_below(image.tokens().len().max(1) * 2);
         if let Some((token_id, _)) = image.tokens().iter().nth(at) {
@@ -377,7 +388,7 @@ impl ChangeWorkload {
     fn register_broker(&mut self, id: NodeId) -> MetadataRecord {
         RegisterBrokerRecord {
             broker_id: id,
-            broker_epoch: BrokerEpoch(i64::try_from(self.made).unwrap_or(0)),
+            broker_epoch: BrokerEpoch(i64::try_from(self.changes_made).unwrap_or(0)),
             is_migrating_zk_broker: self.draw_below(2) == 0,
             end_points: vec![BrokerEndpoint {
                 name: "PLAINTEXT".to_owned(),

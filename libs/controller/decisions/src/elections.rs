@@ -17,10 +17,13 @@ use super::partition::{BrokerFitness, ElectionScope, PartitionChangeBuilder, new
 /// The config that allows a replica to lead that is not in sync.
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
-/// The brokers that are alive in ZooKeeper mode: those in `/brokers/ids`, or all that are registered in that mode while
-/// this can't be read (`znode_ids` is `None`). A broker whose registered run `has_ended` counts as dead even so, because the
-/// znode may be that of its next run, ZooKeeper's sessions may last longer than ours, and while ZooKeeper can't be read,
-/// its last answer proves nothing.
+/// The brokers that are alive in ZooKeeper mode: those in `/brokers/ids`. While that can't be read (`znode_ids` is `None`),
+/// they are all that are registered in ZooKeeper mode.
+///
+/// In both cases a broker counts as dead if `has_ended` says that its registered process has ended, because:
+/// - its znode may belong to its next process;
+/// - its session with ZooKeeper may last longer than its session with us;
+/// - while ZooKeeper can't be read, its last answer proves nothing.
 pub fn alive_in_zookeeper(
     image: &MetadataImage,
     znode_ids: Option<impl Iterator<Item = NodeId>>,
@@ -209,8 +212,8 @@ impl ElectionScanner {
         self.reconsiders_leaderless = true;
     }
 
-    /// The same as [`elections`], whichever images it has seen before, and whether or not their changes were made, with
-    /// one exception.
+    /// Returns what [`elections`] would, regardless of the images that it has seen before, and of whether the changes that
+    /// it returned for them were applied. There is one exception.
     ///
     /// A partition that already has no leader gets an unclean one only when ZooKeeper's controller would elect it: at the
     /// first call, when a broker has come or gone, and when the config has changed
@@ -221,9 +224,12 @@ impl ElectionScanner {
         let staying = StableBrokers::of(fitness);
         let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
-        self.reconsiders_leaderless |= staying != self.staying
-            || electable != self.electable
+        let brokers_have_changed = staying != self.staying || electable != self.electable;
+        let config_may_have_changed =
             || self.last_image.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
+        if brokers_have_changed || config_may_have_changed() {
+            self.reconsiders_leaderless = true;
+        }
 
         match self.last_image.replace(fitness.image.clone()) {
             Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
@@ -247,7 +253,9 @@ impl ElectionScanner {
             Some(change)
         });
         let due: Vec<_> = due.map(MetadataRecord::from).take(max).collect();
-        self.reconsiders_leaderless &= !due.is_empty();
+        if due.is_empty() {
+            self.reconsiders_leaderless = false;
+        }
         due
     }
 }
@@ -278,8 +286,13 @@ pub(crate) fn decide_election(
         change.election = ElectionScope::Unclean;
     }
     // Usually the change of the ISR ends a reassignment. ZooKeeper's controller does that in a second step, and may have
-    // been replaced in between (`KafkaController.initializePartitionReassignments`). This can wait for a new leader.
-    change.build().filter(|record| !settled || record.leader != NodeId::NONE)
+    // been replaced in between (`KafkaController.initializePartitionReassignments`). If ending it now would leave
+    // a healthy partition without a leader, it waits.
+    let record = change.build()?;
+    if settled && record.leader == NodeId::NONE {
+        return None;
+    }
+    Some(record)
 }
 
 /// Whether the topic, or otherwise the cluster's default for brokers, allows a leader that is not in sync. If the log

@@ -42,8 +42,8 @@ pub struct StatusReport {
     pub waiting_ms: Option<i64>,
     /// How long until the next automatic retry, in milliseconds.
     pub next_attempt_ms: Option<i64>,
-    /// How long until the migration is finalized automatically because no controller has the flag any more, in
-    /// milliseconds.
+    /// How long until the migration is finalized automatically because no controller has
+    /// `zookeeper.metadata.migration.enable` any longer, in milliseconds.
     pub finalized_in_ms: Option<i64>,
     /// Whether ZooKeeper is no longer needed and can be shut down: the migration is finalized.
     pub finalized: bool,
@@ -73,13 +73,15 @@ pub struct StatusReport {
     pub claim: Option<ClaimReport>,
     /// How many changes ZooKeeper has acknowledged since dual-write began in this process.
     pub dual_write_records: u64,
-    /// The gate before the log; `None` unless this controller leads.
+    /// The backpressure on changes while ZooKeeper lags; `None` unless this controller leads.
     pub gate: Option<GateReport>,
-    /// What ZooKeeper can't hold of the log, or what is too large for it: the first hundred; empty without a process.
+    /// Metadata in the log that ZooKeeper can't represent, or that is too large for it: the first hundred items.
+    /// Empty if the controller is not running.
     pub unrepresentable: Vec<String>,
     /// How many such things there are, listed or not.
     pub unrepresentable_count: u64,
-    /// What brokers have written to ZooKeeper and no log can hold: the first hundred; empty without a process.
+    /// What brokers have written to ZooKeeper and no log can hold: the first hundred items. Empty if the controller
+    /// is not running.
     pub held_back: Vec<HeldBackReport>,
     /// How many such things there are, listed or not.
     pub held_back_count: u64,
@@ -91,7 +93,7 @@ pub struct StatusReport {
     pub client_requests: ClientRequestCounts,
     /// How often this process found that another client had written where it was about to write.
     pub foreign_writes: u64,
-    /// Whether the log is no longer kept back to ZooKeeper's position, so that the next resumption is a full sync.
+    /// Whether the log has deleted records that ZooKeeper still lacks, so that dual write can resume only with a full sync.
     pub hold_given_up: bool,
     /// The copy made by this process, or its progress so far.
     pub copy: Option<CopyReport>,
@@ -106,7 +108,8 @@ pub struct StatusReport {
     /// How far the restarts of the brokers are.
     #[serde(default)]
     pub modes: BrokerModes,
-    /// Whether a takeover is on trial, or not proved yet, so that the brokers may still get their own controller back.
+    /// Whether the takeover of the controller role may still be undone, because it is a trial or has not been shown to
+    /// work yet. A broker would then become the controller again.
     #[serde(default)]
     pub taking_over: bool,
     /// Whether that takeover is a trial.
@@ -130,7 +133,7 @@ pub struct StatusReport {
     pub unserved_brokers: Vec<i32>,
     /// The voters of the metadata quorum.
     pub controllers: Vec<ControllerReport>,
-    /// The metadata quorum; `None` without a process.
+    /// The metadata quorum; `None` if the controller is not running.
     pub quorum: Option<QuorumReport>,
 }
 
@@ -175,7 +178,7 @@ pub struct ControllerReport {
     pub zookeeper_fingerprint: Option<String>,
 }
 
-/// The gate before the log: how far ZooKeeper may be behind, and which changes wait for it.
+/// The backpressure on changes to the log: how far ZooKeeper may be behind, and which changes wait for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GateReport {
     /// How many records ZooKeeper may be behind (inclusive).
@@ -310,8 +313,8 @@ pub struct IgnoredRequestReport {
 /// has to scan the whole image.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthReport {
-    /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which
-    /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason, while the
+    /// Why this controller is unhealthy; `None` while all is well. The leader also reports here a broker that does not
+    /// work with it, and settings that differ. Waiting for a broker or an operator does not count, as long as the
     /// brokers have a controller.
     pub unfit: Option<String>,
     /// The driver's state.
@@ -331,7 +334,7 @@ pub struct HealthReport {
     pub sync_seconds: f64,
 }
 
-/// How the clients of one controller have fared. The totals outlast its process, and end with its log.
+/// How the clients of one controller have fared. The totals survive a restart, and are kept as long as its log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientRequestCounts {
     /// When counting began, in milliseconds since 1970; 0 if this is not the report of a controller that counts.

@@ -1,4 +1,4 @@
-//! What was seen of one group: whether it commits, and whether it does so for all of its partitions.
+//! Watches one consumer group: whether it commits, and whether it does so for all of its partitions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::moves::OffsetMoves;
 
-/// How long a group that commits may leave the new messages of a partition alone.
+/// A partition counts as stuck if its new messages stay uncommitted for this long, while the group commits for others.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 
 /// A group's committed offsets.
@@ -17,10 +17,10 @@ pub(super) type CommittedOffsets = BTreeMap<PartitionName, i64>;
 /// What a coordinator says of a group.
 #[derive(Debug, Default)]
 pub(super) struct GroupActivity {
-    /// `None` if they were not read.
+    /// The committed offsets; `None` if they were not read.
     pub(super) committed: Option<CommittedOffsets>,
     pub(super) has_members: bool,
-    /// The mode of that coordinator.
+    /// Whether that coordinator runs in KRaft mode.
     pub(super) is_in_kraft_mode: bool,
 }
 
@@ -34,16 +34,16 @@ struct CommitWatch {
     behind_since: Option<Instant>,
 }
 
-/// One group.
+/// What the polls so far have shown about one consumer group.
 #[derive(Debug)]
 pub(super) struct GroupWatch {
     pub(super) commits: OffsetMoves,
     pub(super) has_members: bool,
-    /// The mode of the coordinator that has shown its last commit.
+    /// Whether the coordinator that reported the group's last commit ran in KRaft mode.
     pub(super) is_in_kraft_mode: bool,
-    /// Whether its last commit has left out a partition whose messages had waited for long.
+    /// Whether, at the group's last commit, a partition had been behind for [`STUCK_AFTER`] or longer.
     pub(super) is_partly_stuck: bool,
-    /// `None` until they are read.
+    /// `None` until the committed offsets have been read once.
     partitions: Option<BTreeMap<PartitionName, CommitWatch>>,
 }
 
@@ -58,7 +58,7 @@ impl GroupWatch {
         }
     }
 
-    /// `find_end` gives the last stable offset of a partition, if that is watched.
+    /// Records the result of one poll. `find_end` gives the last stable offset of a partition, if that is watched.
     pub(super) fn note(&mut self, seen: GroupActivity, find_end: impl Fn(&PartitionName) -> Option<i64>, now: Instant) {
         self.has_members = seen.has_members;
         let Some(committed) = seen.committed else { return };
@@ -67,16 +67,20 @@ impl GroupWatch {
         let mut earlier = self.partitions.take().unwrap_or_default();
         let mut partitions = BTreeMap::new();
         let mut has_committed = false;
-        // An offset that has expired is not a commit.
+        // Only new and changed offsets count as commits. One that has expired is missing from `committed`, and is dropped.
         for (name, offset) in committed {
             let mut partition = match earlier.remove(&name) {
                 Some(unchanged) if unchanged.offset == offset => unchanged,
                 _ => {
-                    has_committed |= !is_first_poll;
-                    CommitWatch { offset, has_moved: !is_first_poll, behind_since: None }
+                    // The first poll has nothing to compare with.
+                    let has_moved = !is_first_poll;
+                    if has_moved {
+                        has_committed = true;
+                    }
+                    CommitWatch { offset, has_moved, behind_since: None }
                 }
             };
-            // A consumer never commits the marker that ends a transaction.
+            // A lag of one is allowed, because a consumer never commits past the marker that ends a transaction.
             if partition.has_moved && find_end(&name).is_some_and(|end| end > offset.saturating_add(1)) {
                 partition.behind_since.get_or_insert(now);
             }

@@ -20,7 +20,8 @@ const WITH_CLASSES: [&str; 8] = [
 /// The packages that every release, or Java, has.
 const BUILT_IN: [&str; 3] = ["org.apache.kafka.common.", "org.apache.kafka.metadata.", "com.sun.security."];
 
-/// The appenders and layouts of Log4j 1 that the bridge of Log4j 2 imitates without having their classes, less `org.apache.log4j.`.
+/// The appenders and layouts of Log4j 1 that Log4j 2's bridge emulates, although it does not have their classes.
+/// The prefix `org.apache.log4j.` is left out.
 const BRIDGED: [&str; 14] = [
     "AsyncAppender",
     "ConsoleAppender",
@@ -45,7 +46,7 @@ pub struct PluginClass {
     pub name: String,
     /// The setting that names it.
     pub setting: String,
-    /// The class path that the file has for it alone, as for tiered storage; otherwise empty.
+    /// The plugin's own class path, if the file sets one, as it can for tiered storage; otherwise empty.
     pub class_path: String,
 }
 
@@ -77,15 +78,18 @@ pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
             _ => continue,
         };
         let class_path = key.strip_suffix(".class.name").and_then(|prefix| config.get(&format!("{prefix}.class.path")));
-        let classes = names.split(',').filter_map(|name| PluginClass::named(name, key));
-        found.extend(
-            classes.map(|class| PluginClass { class_path: class_path.unwrap_or_default().to_owned(), ..class }),
-        );
+        for name in names.split(',') {
+            if let Some(mut class) = PluginClass::named(name, key) {
+                class.class_path = class_path.unwrap_or_default().to_owned();
+                found.insert(class);
+            }
+        }
     }
     found
 }
 
-/// The same for the sections of a JAAS file that are for Kafka. The one for ZooKeeper is no longer read.
+/// The login modules that a release may lack, from the `KafkaServer` sections of a JAAS file. The section for ZooKeeper is
+/// not read in KRaft mode.
 pub fn list_login_modules(sections: &jaas::JaasSections) -> impl Iterator<Item = PluginClass> {
     let used = sections.iter().filter(|(name, _)| name.ends_with("KafkaServer"));
     used.flat_map(|(name, modules)| {
@@ -93,7 +97,8 @@ pub fn list_login_modules(sections: &jaas::JaasSections) -> impl Iterator<Item =
     })
 }
 
-/// The same for the appenders and layouts in a file for Log4j 1. A server starts without one that it can't load, and lacks that log.
+/// The appenders and layouts that a release may lack, from a file for Log4j 1. A server that can't load one still starts,
+/// but does not write that log.
 pub fn list_appenders(logging: &Properties) -> impl Iterator<Item = PluginClass> {
     let is_class = |key: &str| {
         key.strip_prefix("log4j.appender.").is_some_and(|rest| !rest.trim_end_matches(".layout").contains('.'))

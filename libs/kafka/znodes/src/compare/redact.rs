@@ -16,7 +16,8 @@ const REDACTED_OTHER: &str = "[redacted, another]";
 /// How much of one side is shown.
 const SHOWN_MAX: usize = 4096;
 
-/// Both sides of a difference without secrets.
+/// Both sides of a difference without secrets: first the expected znode (`oracle`), then the one that was found
+/// (`candidate`). A side is `None` if it has no such znode.
 pub(super) fn sides(
     place: &ZnodeKind<'_>,
     oracle: Option<&ExpectedZnode>,
@@ -44,9 +45,10 @@ pub(super) fn sides(
     (oracle.map(|_| show(place, expected, None)), candidate.map(|_| show(place, found, expected)))
 }
 
+/// One side as text. `other_side` is used only to mark a secret that differs from the one there.
 fn show(place: &ZnodeKind<'_>, data: Option<&[u8]>, other_side: Option<&[u8]>) -> String {
     let Some(data) = data.filter(|data| !data.is_empty()) else { return "no data".to_owned() };
-    let secret: fn(&str, &str) -> bool = match place {
+    let is_secret: fn(&str, &str) -> bool = match place {
         ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => |key, _| looks_secret(key),
         // Anything among quotas that is not a number may be a credential.
         ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
@@ -57,7 +59,8 @@ fn show(place: &ZnodeKind<'_>, data: Option<&[u8]>, other_side: Option<&[u8]>) -
     match ConfigZnode::decode(Some(data)) {
         Ok(config) => {
             let other = ConfigZnode::decode(other_side).unwrap_or_default().0;
-            shortened(&String::from_utf8_lossy(&ConfigZnode(redacted(config.0, &other, secret)).encode()))
+            let without_secrets = ConfigZnode(redacted(config.0, &other, is_secret));
+            shortened(&String::from_utf8_lossy(&without_secrets.encode()))
         }
         Err(reason) => format!("malformed: {reason}"),
     }
@@ -73,19 +76,18 @@ pub(crate) fn looks_secret(key: &str) -> bool {
 fn redacted(
     properties: BTreeMap<String, String>,
     other: &BTreeMap<String, String>,
-    secret: fn(&str, &str) -> bool,
+    is_secret: fn(&str, &str) -> bool,
 ) -> BTreeMap<String, String> {
-    properties
-        .into_iter()
-        .map(|(key, text)| {
-            let shown = match other.get(&key) {
-                _ if !secret(&key, &text) => text,
-                Some(other) if *other != text => REDACTED_OTHER.to_owned(),
-                _ => REDACTED.to_owned(),
-            };
-            (key, shown)
-        })
-        .collect()
+    let mut shown = BTreeMap::new();
+    for (key, mut text) in properties {
+        if is_secret(&key, &text) {
+            let differs = other.get(&key).is_some_and(|other_text| *other_text != text);
+            let placeholder = if differs { REDACTED_OTHER } else { REDACTED };
+            text = placeholder.to_owned();
+        }
+        shown.insert(key, text);
+    }
+    shown
 }
 
 fn shortened(text: &str) -> String {

@@ -34,7 +34,7 @@ pub(super) struct BrokerFiles {
     pub(super) is_starter_edited: bool,
     pub(super) has_kraft_file: bool,
     pub(super) has_agent: bool,
-    /// The report of its process on ZooKeeper.
+    /// The saved description of the broker's process from when it ran in ZooKeeper mode.
     pub(super) old_process: Option<Vec<u8>>,
     pub(super) logs: LogFiles,
     /// Where it keeps its copy of the metadata log in KRaft mode.
@@ -45,9 +45,9 @@ pub(super) struct BrokerFiles {
 #[derive(Default)]
 pub(crate) struct LogFiles {
     meta_properties: Vec<FoundFile>,
-    /// Empty replicas of the controllers' own topics that it has set aside.
+    /// Empty stray replicas of the controllers' own test topics.
     own_strays: Vec<String>,
-    /// Any other replicas that it has set aside.
+    /// All other replicas that the broker has marked as stray.
     pub(crate) other_strays: Vec<String>,
 }
 
@@ -77,8 +77,8 @@ impl LogFiles {
         files
     }
 
-    /// A broker that was down while the controllers deleted a topic of their proof sets its replica aside, and Kafka
-    /// never deletes that.
+    /// Removes the stray replicas of the controllers' test topics. A broker that was down when such a topic was deleted
+    /// marks its replica as stray, and Kafka never deletes it.
     pub(crate) fn remove_own_strays(&self) -> impl Iterator<Item = MachineStep> {
         let remove = |path: &String| MachineStep::remove(path).only_if(shell_command!("is_own_stray {}", path));
         self.own_strays.iter().map(remove)
@@ -119,12 +119,13 @@ fn parse_file(output: &ScriptOutput, name: &str, path: String) -> Option<FoundFi
     let bytes = output.bytes(name)?.to_vec();
     let report = output.text(&format!("{name}-rights"));
     let [mode, user, user_id, group, group_id] = *Vec::from_iter(report.split(':')) else { return None };
-    // A file of settings is never a program, whatever the mode of its model.
+    // Drop the execute bits: a configuration file never needs them, even if the existing file has them.
     let mode = u32::from_str_radix(mode, 8).ok()? & 0o666;
-    let choose = |name: &str, id: &str| Some(if name == "UNKNOWN" { id } else { name }.to_owned());
+    // `stat` prints UNKNOWN for a user or group that has no name.
+    let name_or_id = |name: &str, id: &str| Some(if name == "UNKNOWN" { id } else { name }.to_owned());
     let rights = FileRights {
-        owner: choose(user, user_id),
-        group: choose(group, group_id),
+        owner: name_or_id(user, user_id),
+        group: name_or_id(group, group_id),
         mode: format!("{mode:03o}"),
         model: Some(path.clone()),
     };

@@ -1,4 +1,5 @@
-//! The template of the controllers' pods, which `init` begins from that of the brokers, and the operator may edit. Pure.
+//! The template of the controllers' pods, which `init` derives from the brokers' template, and which the operator may edit.
+//! This module does no IO.
 
 use launch::{JavaProcess, MetricsAccess};
 use serde_json::{Value, json};
@@ -8,7 +9,7 @@ use super::selectors::has_labels;
 use super::{StatefulSetSection, list, text};
 
 pub(super) const HEADING: &str = "\
-# The pods of the three controllers, which stay after the migration. This was begun from the brokers' pods: edit it before
+# The pods of the three controllers, which stay after the migration. This was derived from the brokers' pods: edit it before
 # `zk2kraft migrate` creates them. The image, the command and the volumes for data and settings are added for you.
 # Later edits take effect at the end of the migration.
 ";
@@ -31,7 +32,7 @@ const COPIED_FIELDS: [&str; 11] = [
     "dnsConfig",
 ];
 
-/// What the template is begun from.
+/// What the template is derived from.
 pub(super) struct BrokerModel<'a> {
     /// The brokers' StatefulSet.
     pub(super) set: &'a Value,
@@ -43,7 +44,7 @@ pub(super) struct BrokerModel<'a> {
     pub(super) user: u32,
 }
 
-/// Puts `selector` in the place of every selector of pods in these rules.
+/// Replaces every `labelSelector` in these scheduling rules with `selector`.
 fn redirect_selectors(rules: &mut Value, selector: &Value) {
     match rules {
         Value::Array(entries) => {
@@ -64,13 +65,14 @@ fn redirect_selectors(rules: &mut Value, selector: &Value) {
     }
 }
 
-/// The variable that opens the brokers' JMX port. One with a login or TLS needs files that only the operator can supply.
+/// `KAFKA_JMX_OPTS` that open the same JMX port as the brokers have. `None` if that port has a login or TLS, because those
+/// need files that only the operator can supply.
 fn derive_jmx_variable(process: &JavaProcess) -> Option<Value> {
     let port = process.find_option("-Dcom.sun.management.jmxremote.port=")?.parse().ok()?;
     let MetricsAccess::JmxPort { mut options } = MetricsAccess::list(process, port, 0).into_iter().next()? else {
         return None;
     };
-    // A pod's own name leads to its address.
+    // The options that set the host are not needed, because a pod's own name resolves to its address.
     options.retain(|option| !option.contains("{host}"));
     let is_off = |name: &str| options.iter().any(|option| option.ends_with(&format!("jmxremote.{name}=false")));
     if !is_off("authenticate") || !is_off("ssl") {
@@ -80,7 +82,7 @@ fn derive_jmx_variable(process: &JavaProcess) -> Option<Value> {
 }
 
 impl StatefulSetSection {
-    /// The brokers' labels, without those that would make a controller one of them: for their StatefulSet, or for a Service.
+    /// The brokers' labels, without those by which the brokers' StatefulSet or a Service would select a controller's pod.
     fn derive_labels(&self, model: &BrokerModel<'_>) -> Value {
         let of_brokers = &model.set["spec"]["template"]["metadata"]["labels"];
         let mut labels = of_brokers.as_object().cloned().unwrap_or_default();
@@ -131,7 +133,7 @@ impl StatefulSetSection {
         }
     }
 
-    /// A pod without rights, which is placed, labelled, limited and monitored as the brokers' are.
+    /// An unprivileged pod, which is placed, labelled, limited and monitored as the brokers' are.
     pub(super) fn derive_pod_template(&self, model: &BrokerModel<'_>) -> Value {
         let template = &model.set["spec"]["template"];
         let brokers = &template["spec"];
@@ -151,7 +153,7 @@ impl StatefulSetSection {
             }
         }
 
-        // A quota may demand each limit that the brokers have.
+        // Start from the brokers' limits and requests, because a ResourceQuota may require each of them.
         let mut resources = select(&self.find_container(brokers)["resources"], &["limits", "requests"]);
         resources["limits"]["memory"] = json!(MEMORY);
         resources["requests"]["memory"] = json!(MEMORY);
@@ -168,14 +170,14 @@ impl StatefulSetSection {
 
         let mut annotations = template["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
         annotations.retain(|key, _| !key.starts_with("checksum/") && !key.starts_with("kubectl.kubernetes.io/"));
-        let containers = Vec::from_iter(
-            list(&brokers["containers"])
-                .chain(list(&brokers["initContainers"]))
-                .map(|container| text(&container["name"])),
-        );
-        annotations.retain(|key, _| {
-            !containers.iter().any(|name| key.ends_with(&format!("/{name}")) && *name != self.container)
-        });
+        // Drop the annotations that refer to the brokers' sidecars and init containers: their keys end with `/NAME`.
+        for container in list(&brokers["containers"]).chain(list(&brokers["initContainers"])) {
+            let name = text(&container["name"]);
+            if name != self.container {
+                let suffix = format!("/{name}");
+                annotations.retain(|key, _| !key.ends_with(&suffix));
+            }
+        }
         json!({"metadata": {"labels": self.derive_labels(model), "annotations": annotations}, "spec": spec})
     }
 }

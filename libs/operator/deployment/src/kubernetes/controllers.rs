@@ -1,4 +1,5 @@
-//! The pods of the controllers. They run the new image from the start, and wait for files as a machine does.
+//! The pods of the controllers. They run the new image from the start, and wait until our files are copied into them,
+//! so that they can be set up like machines.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,10 @@ const SUPERVISOR: &str = include_str!("supervisor.sh");
 
 const DURING_MIGRATION: &str = "manifests/controllers-during-migration.yaml";
 
-/// Whether the controllers' StatefulSet has anything of ours.
+/// The index of the StatefulSet in the result of [`ControllerSet::derive`].
+const STATEFUL_SET: usize = 2;
+
+/// Whether the controllers' StatefulSet has the annotation that we keep on it during the migration.
 pub(super) fn is_ours(set: &Value) -> bool {
     !set["metadata"]["annotations"][TEMPORARY].is_null()
 }
@@ -79,18 +83,19 @@ impl<'a> ControllerSet<'a> {
         Ok(self.read().await?.is_some_and(|set| is_ours(&set)))
     }
 
+    /// The controllers' Service, PodDisruptionBudget and StatefulSet, in that order.
     async fn derive(&self, supervisor: Option<&str>) -> Result<[Value; 3], Failure> {
         let brokers = SetSnapshot::take(self.section).await?;
         let own = self.section.read_pod_template(&self.setup.folder).await?;
         Ok(self.section.derive_controllers(&self.setup.file, &own, &brokers.set, supervisor))
     }
 
-    /// What leaves the controllers less safe than the brokers, which have these labels.
+    /// The ways in which the controllers are less protected than the brokers.
     pub(super) async fn find_exposure(&self, broker_labels: &Value) -> Result<Vec<MachineFault>, Failure> {
         let kubectl = self.kubectl();
         let set = match self.read().await? {
             Some(set) => set,
-            None => self.derive(None).await?[2].take(),
+            None => self.derive(None).await?[STATEFUL_SET].take(),
         };
 
         let names =
@@ -115,7 +120,7 @@ impl<'a> ControllerSet<'a> {
         .judge())
     }
 
-    /// The objects as they stay.
+    /// The manifests of the controllers as they remain after the migration.
     pub(super) async fn render_final(&self) -> Result<String, Failure> {
         self.kubectl().render(&self.derive(None).await?).await
     }
@@ -127,13 +132,13 @@ impl<'a> ControllerSet<'a> {
         Ok(())
     }
 
-    /// Creates the pods unless they exist, and waits until they run. New ones that don't are removed again.
+    /// Creates the pods unless they exist, and waits until they run. If new pods don't start, they are removed again.
     pub async fn create(&self) -> Result<(), Failure> {
         if self.exists().await? {
             return self.wait_for_pods().await;
         }
         let mut objects = self.derive(Some(SUPERVISOR)).await?;
-        objects[2]["metadata"]["annotations"][TEMPORARY] =
+        objects[STATEFUL_SET]["metadata"]["annotations"][TEMPORARY] =
             json!("zk2kraft removes this mark at the end of the migration");
         self.setup.folder.write_nested(DURING_MIGRATION, self.kubectl().render(&objects).await?.as_bytes())?;
         self.kubectl().apply(&objects).await?;
@@ -144,7 +149,8 @@ impl<'a> ControllerSet<'a> {
         started
     }
 
-    /// Deletes the pods with their volumes. The claims come first, because the StatefulSet shows that something is left.
+    /// Deletes the pods with their volumes. The StatefulSet is deleted last, so that after an interruption
+    /// [`Self::has_traces`] still finds it.
     pub async fn remove(&self) -> Result<(), Failure> {
         let others = ["service", "poddisruptionbudget", "statefulset"]
             .map(|kind| format!("{kind}/{}", self.section.name_controllers()));
@@ -165,10 +171,9 @@ impl<'a> ControllerSet<'a> {
 
     /// Whether the files of Kafka's controllers have moved into their Secret.
     pub async fn is_final(&self) -> Result<bool, Failure> {
-        Ok(self
-            .read()
-            .await?
-            .is_some_and(|set| !set["spec"]["template"].to_string().contains(&self.setup.file.controllers.program)))
+        let Some(set) = self.read().await? else { return Ok(false) };
+        let runs_our_program = set["spec"]["template"].to_string().contains(&self.setup.file.controllers.program);
+        Ok(!runs_our_program)
     }
 
     /// Copies the files of Kafka's controllers into their Secret, unless they run from that already.
@@ -186,11 +191,13 @@ impl<'a> ControllerSet<'a> {
                 script = script.then(shell_command!("emit_file {0} {0}", path));
             }
             let output = self.section.reach_pod(host)?.run("read the files of Kafka's controller", &script).await?;
-            files.extend(
-                paths.iter().filter_map(|path| {
-                    Some((path.rsplit('/').next()?.to_owned(), STANDARD.encode(output.bytes(path)?)))
-                }),
-            );
+            for path in &paths {
+                if let Some(file_name) = path.rsplit('/').next()
+                    && let Some(content) = output.bytes(path)
+                {
+                    files.insert(file_name.to_owned(), STANDARD.encode(content));
+                }
+            }
         }
         let name = self.section.name_controllers();
         self.kubectl()
@@ -205,7 +212,7 @@ impl<'a> ControllerSet<'a> {
         if !self.is_final().await? {
             self.save_files().await?;
             let mut objects = self.derive(None).await?;
-            objects[2]["metadata"]["annotations"] =
+            objects[STATEFUL_SET]["metadata"]["annotations"] =
                 self.read().await?.unwrap_or_default()["metadata"]["annotations"].take();
             self.kubectl().apply(&objects).await?;
         }

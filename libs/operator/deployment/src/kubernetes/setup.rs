@@ -1,4 +1,4 @@
-//! `[statefulset]` in `zk2kraft.toml`, and how `init` finds what it says.
+//! `[statefulset]` in `zk2kraft.toml`, and how `init` discovers its values.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use crate::machine::RemoteMachine;
 use crate::setup::{ControllersSection, MigrationFile, MigrationFolder, StatefulSetSection};
 
 /// The user of the controllers if the brokers run as root. Apache's image has that one.
-const USER_BESIDE_ROOT: u32 = 1000;
+const NON_ROOT_USER: u32 = 1000;
 const CONTROLLERS: usize = 3;
 
 impl StatefulSetSection {
@@ -110,7 +110,7 @@ impl FoundStatefulSet {
             storage: "8Gi".to_owned(),
             ..Default::default()
         };
-        // Inside a pod there is none.
+        // Inside a pod kubectl has no current context, so a failure leaves it empty.
         section.context =
             section.kubectl().run(&["config", "current-context"], b"").await.unwrap_or_default().trim().to_owned();
 
@@ -120,7 +120,9 @@ impl FoundStatefulSet {
         let set = snapshot.set;
         refuse_unfit(&set)?;
         let controllers = section.kubectl().get(&["statefulset", &section.name_controllers()]).await?;
-        if !controllers.iter().any(is_ours) && (has_files || !controllers.is_empty()) {
+        let is_our_migration = controllers.iter().any(is_ours);
+        let is_name_taken = has_files || !controllers.is_empty();
+        if is_name_taken && !is_our_migration {
             return Err(Failure::blocked(format!(
                 "there is a Secret or a ConfigMap {}, or a StatefulSet {} already",
                 section.name_secret(),
@@ -130,16 +132,14 @@ impl FoundStatefulSet {
         }
 
         let template = set["spec"]["template"].clone();
-        let first = names.first().map_or("", String::as_str);
+        let first_pod = names.first().map_or("", String::as_str);
+        // The broker's container is the first in which a broker runs. If there is none, the last one stays selected.
         for container in list(&template["spec"]["containers"]) {
             section.container = text(&container["name"]).to_owned();
             let reading = begin_script().then(metadata_core::shell_command!("read_running_file"));
-            if section
-                .reach_pod(first)?
-                .run("find the broker's container", &reading)
-                .await
-                .is_ok_and(|output| output.has("file"))
-            {
+            let output = section.reach_pod(first_pod)?.run("find the broker's container", &reading).await;
+            let runs_broker = output.is_ok_and(|output| output.has("file"));
+            if runs_broker {
                 break;
             }
         }
@@ -148,7 +148,10 @@ impl FoundStatefulSet {
 
         let brokers =
             try_join_all(names.iter().map(async |name| ContainerBroker::read(section.reach_pod(name)?).await)).await?;
-        let user = brokers.first().map(|broker| broker.owner[0]).filter(|user| *user != 0).unwrap_or(USER_BESIDE_ROOT);
+        let user = match brokers.first().map(|broker| broker.owner) {
+            Some([user, _group]) if user != 0 => user,
+            _ => NON_ROOT_USER,
+        };
         if let Some(broker) = brokers.first()
             && folder.read_nested(POD_TEMPLATE_FILE).is_none()
         {
@@ -171,7 +174,8 @@ impl FoundStatefulSet {
         })
     }
 
-    /// Puts the controllers into pods, and takes the release from a pod of the image. Returns what that is.
+    /// Fills in `file` for controllers that run in pods. Starts a test pod to find out which release of Kafka the new
+    /// image has, and returns that release.
     ///
     /// # Errors
     /// Such a pod does not start, or the image can't be used.
@@ -189,7 +193,7 @@ impl FoundStatefulSet {
         Ok(test_pod.image.version.target())
     }
 
-    /// Those of these addresses that a broker can't connect to either.
+    /// Tries `addresses` from the first broker's pod, and returns those that can't be reached from there.
     ///
     /// # Errors
     /// Its pod can't be reached.

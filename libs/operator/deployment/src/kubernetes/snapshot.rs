@@ -56,7 +56,7 @@ impl FilesSecret {
     }
 }
 
-/// It has no `Debug`, because of the Secret.
+/// The brokers' objects in the API server at one moment. It has no `Debug`, because of the Secret.
 pub(super) struct SetSnapshot<'a> {
     section: &'a StatefulSetSection,
     pub(super) set: Value,
@@ -93,7 +93,7 @@ impl<'a> SetSnapshot<'a> {
         &self.set["spec"]["template"]
     }
 
-    /// The operator's template, as it is or as it was.
+    /// The operator's own pod template: the current one if we have not changed it, and otherwise that from before our changes.
     pub(super) fn find_own_template(&self) -> Result<Value, Failure> {
         match (self.section.classify(self.template()), self.secret.read_json(OLD_TEMPLATE)) {
             (PodLaunch::Own, _) => Ok(self.template().clone()),
@@ -106,7 +106,8 @@ impl<'a> SetSnapshot<'a> {
         }
     }
 
-    /// The objection to going on, if the operator's manifests were applied over ours. They may have changed more than the image.
+    /// A failure that blocks the migration if the operator's manifests were applied over ours, because they
+    /// may have changed more than the image.
     pub(super) fn find_mixture(&self) -> Option<Failure> {
         let line = self.read_line();
         if line.template != PodLaunch::Mixed && !line.pods.contains(&PodLaunch::Mixed) {
@@ -159,11 +160,13 @@ impl<'a> SetSnapshot<'a> {
         Some(&self.find_pod(name)?["metadata"]["labels"]["controller-revision-hash"])
     }
 
-    /// A pod's own image may have been rewritten at its admission, so its revision counts.
+    /// How the revision with this name starts a broker. We look at revisions and not at pods, because an admission webhook
+    /// may have rewritten a pod's image.
     fn classify_revision(&self, name: &Value) -> Option<PodLaunch> {
         Some(self.section.classify(&self.find_part("ControllerRevision", text(name))?["data"]["spec"]["template"]))
     }
 
+    /// How each pod, the template and the current revision start their brokers.
     /// A pod that is missing counts as the one that will take its place.
     pub(super) fn read_line(&self) -> PodLine {
         let template = self.section.classify(self.template());
@@ -181,11 +184,17 @@ impl<'a> SetSnapshot<'a> {
         self.name_pods().iter().zip(self.read_line().pods).find(|(pod, _)| *pod == name).map(|(_, launch)| launch)
     }
 
-    /// The pods that have the operator's launch, but not from the revision that the field of the status names.
+    /// The pods that start as the operator's manifests say, but whose revision is not the one in `field` of the StatefulSet's
+    /// status: `currentRevision` or `updateRevision`.
     pub(super) fn list_pods_beside(&self, field: &str) -> Vec<String> {
-        let is_beside = |revision: &Value| {
-            *revision != self.set["status"][field] && self.classify_revision(revision) == Some(PodLaunch::Own)
-        };
-        self.name_pods().into_iter().filter(|name| self.find_revision(name).is_some_and(is_beside)).collect()
+        let mut pods = Vec::new();
+        for name in self.name_pods() {
+            let Some(revision) = self.find_revision(&name) else { continue };
+            let is_other_revision = *revision != self.set["status"][field];
+            if is_other_revision && self.classify_revision(revision) == Some(PodLaunch::Own) {
+                pods.push(name);
+            }
+        }
+        pods
     }
 }

@@ -1,8 +1,11 @@
-//! Brokers in a compose file become nodes with both roles, during a short stop (`docs/guides/containers.md`).
+//! Converts the brokers in a compose file to combined nodes (broker and controller), during a short stop
+//! (`docs/guides/containers.md`).
 //!
-//! `preparation` does all that can be done while they run, and writes the folder `kraft`. `conversion` stops them, has `export --combined`
-//! change their volumes, and compares the result. `node` derives a node's settings, and is pure. `project` calls compose as the
-//! operator does, and `override_file` sees to it that compose reads the result.
+//! - `preparation` does all that can be done while the brokers run, and writes the folder `kraft`.
+//! - `conversion` stops them, runs `export --combined` on their volumes, and verifies the result.
+//! - `node` derives a node's settings, and is pure.
+//! - `project` calls compose in the same way as the operator does.
+//! - `override_file` makes compose use the new settings.
 
 mod conversion;
 mod docker;
@@ -15,8 +18,9 @@ pub use self::conversion::{SavedConversion, VerifiedConversion};
 pub use self::preparation::{ConversionRequest, prepare_conversion};
 pub use self::project::ComposeProject;
 
-/// The folder with a folder for each service. Only the operator can enter it, and a container gets only its own.
+/// The output folder, with a subfolder for each service. Only the operator can enter it, and a container mounts only its
+/// own subfolder.
 pub const FOLDER: &str = "kraft";
 
-/// The folder in that for what only the conversion needs.
+/// The subfolder of [`FOLDER`] for files that are needed only during the conversion.
 pub const WORK_FOLDER: &str = "kraft/conversion";

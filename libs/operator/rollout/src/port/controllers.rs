@@ -14,19 +14,19 @@ use metadata_core::id::NodeId;
 /// Whose log a data directory has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataDirState {
-    /// None.
+    /// There is no log.
     Absent,
-    /// That of our controller.
+    /// The log belongs to our controller.
     Ours,
-    /// That of a migration that was rolled back.
+    /// The log is from a migration that was rolled back.
     RolledBack,
-    /// That of a controller which has missed a rollback. Only a survey of the whole cluster can tell.
+    /// The log's controller has missed a rollback. Only a survey of the whole cluster can detect this.
     Outdated,
-    /// Ours has left it, and Kafka's was not started yet.
+    /// Our controller has handed the directory over, and Kafka's controller has not been started yet.
     HandedOver,
-    /// Kafka's was started on it, and does not run now.
+    /// Kafka's controller was started on the directory, but is not running now.
     KafkaStopped,
-    /// Kafka's was started on it, and has not known a leader since.
+    /// Kafka's controller was started on the directory, but has not seen a leader since.
     KafkaStarted,
     /// Kafka's controllers have taken over.
     KafkaInCharge,
@@ -44,7 +44,7 @@ impl DataDirState {
 pub struct ControllerState {
     /// Whose log it has.
     pub data_dir: DataDirState,
-    /// Whether our program is there. It is the last thing to go.
+    /// Whether our program is there. It is removed last.
     pub has_program: bool,
     /// Whether the files of our controller are still set aside in the data directory.
     pub has_files_set_aside: bool,
@@ -54,18 +54,18 @@ pub struct ControllerState {
     pub status: Option<Box<StatusReport>>,
 }
 
-/// How a machine's files differ from those that the operator's folder gives.
+/// How a machine's files differ from those that are derived from the operator's folder.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OutdatedFiles {
     /// The paths of those that are missing or differ.
     pub paths: Vec<String>,
-    /// What differs of the things that all servers must agree on, such as the controllers' addresses, in sentences.
+    /// A sentence for each change of a setting that all servers must agree on, such as the controllers' addresses.
     pub quorum_changes: Vec<String>,
     /// The controller's settings on the machine; `None` if it has none yet.
     pub installed_settings: Option<Properties>,
-    /// Its settings as the folder gives them.
+    /// The controller's settings as derived from the operator's folder.
     pub new_settings: Properties,
-    /// What the folder gives for the conversion of brokers' files; `None` if that is not known.
+    /// The settings with which brokers' files are converted, derived from the same folder; `None` if they are not known.
     pub settings_for_brokers: Option<Properties>,
     /// What the machine has at these paths now, except for the program.
     pub replaced: ReplacedFiles,
@@ -96,19 +96,19 @@ pub trait ControllerServers {
     /// Compares the program and the files with those that belong there.
     async fn find_outdated(&self, id: NodeId) -> Result<OutdatedFiles, Failure>;
 
-    /// Writes those that are outdated, and creates the user and the data directory. The controller must not run.
+    /// Writes the outdated files, and creates the user and the data directory. The controller must not run.
     async fn install(&self, id: NodeId, outdated: &OutdatedFiles) -> Result<(), Failure>;
 
     /// Puts back the files that [`Self::install`] has replaced. The controller must not run.
     async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure>;
 
-    /// Leaves there what is needed to rebuild the operator's folder.
+    /// Saves on the machine what is needed to rebuild the operator's folder.
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure>;
 
-    /// Launches our controller unless it runs, and has each boot do the same.
+    /// Launches our controller unless it is running, and enables it at boot.
     async fn start(&self, id: NodeId) -> Result<(), Failure>;
 
-    /// Stops our controller if it runs, and keeps a boot from starting it.
+    /// Stops our controller if it is running, and disables it at boot.
     async fn stop(&self, id: NodeId) -> Result<(), Failure>;
 
     /// The end of our controller's output; empty if that is not known.
@@ -131,8 +131,8 @@ pub trait ControllerServers {
     /// Starts Kafka's controller on an empty directory.
     async fn start_kafka_without_log(&self, id: NodeId) -> Result<(), Failure>;
 
-    /// Hands over the directory of a stopped controller that has missed the hand-over. Blocked until Kafka's others
-    /// have a leader.
+    /// Hands over the directory of a stopped controller that has missed the hand-over. Fails as blocked until
+    /// Kafka's controllers on the other machines have a leader.
     async fn hand_over_left_behind(&self, id: NodeId) -> Result<(), Failure>;
 
     /// Waits until Kafka's controllers lead, and every partition has a leader that had one before.

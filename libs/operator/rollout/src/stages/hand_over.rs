@@ -48,15 +48,16 @@ impl MigrationStage for HandOverStage {
     }
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
-        if is_begun(&survey.controllers) {
+        if has_begun(&survey.controllers) {
             return Ok(vec!["the hand-over has begun, and would be completed".to_owned()]);
         }
         survey.require_brokers_in_kraft_mode()?;
-        Ok(rollout.check_hand_over(&survey.controllers).await?.1)
+        let (_release, notes) = rollout.check_hand_over(&survey.controllers).await?;
+        Ok(notes)
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
-        if !is_begun(&survey.controllers) {
+        if !has_begun(&survey.controllers) {
             rollout.run_unless_interrupted(rollout.wait_for_brokers(survey)).await?;
         }
         if !survey.controllers.is_any_handed_over()
@@ -66,7 +67,9 @@ impl MigrationStage for HandOverStage {
             if rollout.is_interrupted() || !rollout.survey_controllers().await.is_any_handed_over() {
                 return Err(failure);
             }
-            rollout.console.print_event(&format!("{}, but the hand-over has begun, and is completed", failure.what()));
+            rollout
+                .console
+                .print_event(&format!("{}, but the hand-over has begun, and will now be completed", failure.what()));
         }
 
         rollout.start_kafka_everywhere(&rollout.survey_controllers().await).await?;
@@ -90,8 +93,8 @@ impl MigrationStage for HandOverStage {
     }
 }
 
-/// From then on nothing is waited for, because no broker can come back without a controller.
-fn is_begun(survey: &ControllerSurvey) -> bool {
+/// Whether the hand-over has begun. From then on we don't wait for brokers, because none can come back without a controller.
+fn has_begun(survey: &ControllerSurvey) -> bool {
     survey.is_any_handed_over() || survey.newest_status().is_some_and(|status| status.sealed)
 }
 
@@ -108,7 +111,7 @@ impl Rollout<'_> {
             return Ok(release);
         }
         Err(Failure::blocked("the controllers' machines have different releases of Kafka")
-            .next("unpack the same in brokers.release on each"))
+            .next("unpack the same release in brokers.release on each machine"))
     }
 
     /// Checks that Kafka's controllers would work, and returns their release.
@@ -119,7 +122,8 @@ impl Rollout<'_> {
             survey.select(|state| state.data_dir == Ours).into_iter().map(|SurveyedMachine { id, host, .. }| {
                 self.controllers.call(format!("the check of Kafka on {host}"), WORK, |port| port.check_kafka(*id))
             });
-        try_join_all(checks).await.map(|_| release)
+        try_join_all(checks).await?;
+        Ok(release)
     }
 
     async fn check_hand_over(&self, survey: &ControllerSurvey) -> Result<(KafkaRelease, Vec<String>), Failure> {
@@ -171,8 +175,8 @@ impl Rollout<'_> {
             biased;
             _ = &mut starts => asking.await.map(drop),
             answer = &mut asking => {
-                // Those that were left behind need not be waited for. A failure shows again when the next step starts
-                // them.
+                // Wait only briefly for controllers that have missed the hand-over. The next step starts them, and
+                // reports any failure.
                 if timeout(STRAGGLER_TIMEOUT, starts).await.is_err() {
                     self.console.print_event("not every machine has started Kafka's controller: checking them again");
                 }
@@ -190,35 +194,45 @@ impl Rollout<'_> {
                 .map(|machine| self.start_kafka(machine, Duration::ZERO)),
         )
         .await;
-        let is_majority = survey.has_majority(|dir| dir.is_handed_over());
-        let follow = async |machine: &SurveyedMachine| {
-            if !is_majority {
-                // Together they finish the hand-over.
-                self.start_controller(machine).await?;
-                if self.start_kafka(machine, HAND_OVER_TIMEOUT).await? {
-                    return Ok(());
-                }
-                return Err(Failure::failed(format!("controller {} has not left its directory to Kafka", machine.id))
-                    .why(self.read_journal(machine).await)
-                    .whys(survey.require_all_machines().err().map(|failure| failure.to_string()))
-                    .next("fix that, then run the same command again"));
+        let majority_is_handed_over = survey.has_majority(|dir| dir.is_handed_over());
+        let catch_up = async |machine: &SurveyedMachine| {
+            if majority_is_handed_over {
+                self.hand_over_straggler(machine).await
+            } else {
+                self.resume_hand_over(machine, survey).await
             }
-            self.stop_controller(machine).await?;
-            let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-            let what = format!("the hand-over on {}", machine.host);
-            // It is refused until Kafka's controllers, which may just have been launched, have a leader.
-            while let Err(failure) =
-                self.controllers.call(&what, 2 * QUERY, |port| port.hand_over_left_behind(machine.id)).await
-            {
-                if failure.exit() != ExitStatus::Blocked || Instant::now() > deadline {
-                    return Err(failure);
-                }
-                sleep(POLL_INTERVAL).await;
-            }
-            self.start_kafka(machine, Duration::ZERO).await.map(drop)
         };
-        let followed = join_all(survey.select(|state| state.data_dir == Ours).into_iter().map(follow)).await;
-        combine_changes(started.into_iter().map(|result| result.map(drop)).chain(followed))
+        let caught_up = join_all(survey.select(|state| state.data_dir == Ours).into_iter().map(catch_up)).await;
+        combine_changes(started.into_iter().map(|result| result.map(drop)).chain(caught_up))
+    }
+
+    /// Starts our controller, so that it finishes the hand-over together with the others that have not handed over yet.
+    async fn resume_hand_over(&self, machine: &SurveyedMachine, survey: &ControllerSurvey) -> Result<(), Failure> {
+        self.start_controller(machine).await?;
+        if self.start_kafka(machine, HAND_OVER_TIMEOUT).await? {
+            return Ok(());
+        }
+        Err(Failure::failed(format!("controller {} has not left its directory to Kafka", machine.id))
+            .why(self.read_journal(machine).await)
+            .whys(survey.require_all_machines().err().map(|failure| failure.to_string()))
+            .next("fix that, then run the same command again"))
+    }
+
+    /// Stops a controller that has missed the majority's hand-over, and gives its directory to Kafka's controller.
+    async fn hand_over_straggler(&self, machine: &SurveyedMachine) -> Result<(), Failure> {
+        self.stop_controller(machine).await?;
+        let deadline = Instant::now() + HAND_OVER_TIMEOUT;
+        let what = format!("the hand-over on {}", machine.host);
+        // It is refused until Kafka's controllers, which may just have been launched, have a leader.
+        while let Err(failure) =
+            self.controllers.call(&what, 2 * QUERY, |port| port.hand_over_left_behind(machine.id)).await
+        {
+            if failure.exit() != ExitStatus::Blocked || Instant::now() > deadline {
+                return Err(failure);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        self.start_kafka(machine, Duration::ZERO).await.map(drop)
     }
 
     /// Waits until Kafka's controllers lead, and every partition has a leader that had one before. Returns `None` if no

@@ -1,7 +1,8 @@
 //! Rules for the clients that Kafka 4 no longer serves (KIP-896).
 //!
-//! Some are found by the name of their software, which `client_releases` judges. The others are found by the requests that brokers have counted by version, which every release does. A broker's own list of deprecated
-//! versions only adds the clients' software, because it has changed between releases: 3.7 deprecates versions that Kafka 4 has kept.
+//! Some are found by the name of their software, which `client_releases` judges. The others are found in the brokers' request
+//! counts by API version, which every release keeps. A broker's own list of deprecated versions is used only to name the clients'
+//! software, because that list has changed between releases: 3.7 deprecates versions that Kafka 4 has kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,8 +39,8 @@ pub const OLDEST_VERSIONS: [(&str, i16); 19] = [
     ("WriteTxnMarkers", 1),
 ];
 
-/// A single request raises a rate to 1/900 per second, which is still 2e-45 a day later. So a lower rate shows a day without any,
-/// although the counts only begin anew when a broker is restarted.
+/// A single request raises the decaying rate to 1/900 per second, and a day later that is still 2e-45. So a lower rate means that
+/// there was no request for a day. The count can't show this, because it is reset only when the broker restarts.
 const RATE_AFTER_A_DAY: f64 = 1e-45;
 
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
@@ -51,7 +52,7 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let subject = || FindingSubject::Other("the clients".to_owned());
     let mut recent = list_refused(&counted, true);
     let earlier = list_refused(&counted, false);
-    let has_any = !(recent.is_empty() && earlier.is_empty());
+    let none_is_refused = recent.is_empty() && earlier.is_empty();
     recent.retain(|(request, _)| !facts.accepted.covers(Code::OldClients, request));
     let join = |all: &[(&str, String)]| String::from_iter(all.iter().map(|(_, line)| line.as_str()));
 
@@ -75,7 +76,7 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
         found.push(Finding::with_lines(Code::OldClientsEarlier, subject(), cause, remedy));
     }
 
-    if !has_any {
+    if none_is_refused {
         let cause = format!("the brokers have counted requests for {period}, and none that Kafka 4 refuses");
         found.push(Finding::new(
             Code::ClientsCounted,
@@ -117,11 +118,14 @@ pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy = format!(
         "give it the variable JMX_PORT, which takes a restart, or look at its metrics yourself as docs/guides/troubleshooting.md shows; {GO_TO_3_9}"
     );
-    let finding = |(id, counts): (NodeId, &Result<_, MissingFact>)| {
-        let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {}", counts.as_ref().err()?);
-        Some(Finding::new(Code::ClientsUnknown, id, cause, &remedy))
-    };
-    counts_of(facts).filter_map(finding).collect()
+    let mut found = Vec::new();
+    for (id, counts) in counts_of(facts) {
+        if let Err(missing) = counts {
+            let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {missing}");
+            found.push(Finding::new(Code::ClientsUnknown, id, cause, &remedy));
+        }
+    }
+    found
 }
 
 /// The finding for a step that has not tried to read the counts.
@@ -142,14 +146,16 @@ fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<Requ
     machines.iter().filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
 
-/// The request's name and a line for each refused version that has come within the last day, or for each that has not.
+/// The request's name and a line of text for each API version that Kafka 4 refuses. With `is_recent` these are the versions that
+/// were used within the last day, and without it those that were used only earlier.
 fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) -> Vec<(&'a str, String)> {
     let mut all = BTreeMap::<_, (u64, BTreeSet<_>, BTreeSet<_>)>::new();
     for (id, counts) in counted {
         for ((request, version), RequestCount { count, rate, software }) in &counts.by_version {
             let is_refused = OLDEST_VERSIONS.iter().any(|(name, oldest)| name == request && version < oldest);
-            let has_ended = *rate > 0.0 && *rate < RATE_AFTER_A_DAY;
-            if is_refused && has_ended != is_recent {
+            let is_idle_for_a_day = *rate > 0.0 && *rate < RATE_AFTER_A_DAY;
+            let is_in_period = if is_recent { !is_idle_for_a_day } else { is_idle_for_a_day };
+            if is_refused && is_in_period {
                 let (sum, brokers, senders) = all.entry((request.as_str(), version)).or_default();
                 *sum = sum.saturating_add(*count);
                 brokers.insert(id);
@@ -157,7 +163,8 @@ fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) ->
             }
         }
     }
-    let line = |((request, version), (sum, brokers, senders)): (_, (_, BTreeSet<&NodeId>, BTreeSet<&str>))| {
+    let mut lines = Vec::new();
+    for ((request, version), (sum, brokers, senders)) in all {
         let place = match Vec::from_iter(brokers).as_slice() {
             [id] => format!("broker {id}"),
             several => format!("{} brokers", several.len()),
@@ -165,9 +172,9 @@ fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) ->
         let names = Vec::from_iter(senders).join(", ");
         let senders = if names.is_empty() { "software whose name is not known" } else { &names };
         let senders = PrintableText(senders);
-        (request, format!("\n  {request} version {version}: {sum} at {place}, from {senders}"))
-    };
-    all.into_iter().map(line).collect()
+        lines.push((request, format!("\n  {request} version {version}: {sum} at {place}, from {senders}")));
+    }
+    lines
 }
 
 fn describe_period(period: Duration) -> String {

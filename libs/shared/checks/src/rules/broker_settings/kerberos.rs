@@ -1,5 +1,5 @@
-//! Whether the controllers would check Kerberos tickets as a broker does: at each listener where they pass for one, and
-//! at their own.
+//! Whether the controllers would check Kerberos tickets as a broker does: at each listener where they stand in for
+//! a broker, and at their own listener.
 
 use kafka_wire::client::keys::{KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS};
 use kafka_wire::client::{BrokerSettings, key_at};
@@ -14,7 +14,7 @@ const FILE: &str = "the controllers' configuration file";
 pub(super) fn find_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let mut with_sasl = controllers.relays.keys().filter(|listener| has_sasl(broker, listener));
     with_sasl
-        .find_map(|listener| differs_at(listener, broker, controllers))
+        .find_map(|listener| find_listener_mismatch(listener, broker, controllers))
         .or_else(|| find_own_listener_mismatch(broker, controllers))
 }
 
@@ -27,45 +27,50 @@ fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
     mechanisms.split(',').any(|mechanism| mechanism.trim() == GSSAPI)
 }
 
-fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+fn find_listener_mismatch(
+    listener: &str,
+    broker: &BrokerSettings,
+    controllers: &ControllerFacts,
+) -> Option<SettingFault> {
     let module = key_at(listener, "gssapi.sasl.jaas.config");
     let ours = controllers.kerberos.get(listener).map(|service| service.name());
-    let fault = match (has_kerberos(broker, listener), ours) {
-        (false, None) => return None,
-        (false, Some(_)) => (
-            format!("listener {listener} does not accept Kerberos, but the controllers would"),
-            format!("remove {module} from {FILE}"),
-        ),
-        (true, None) => (
-            format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it"),
-            format!("write {module} into {FILE}, as in docs/guides/kerberos.md"),
-        ),
-        (true, Some(ours))
-            if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE).filter(|name| *name != ours) =>
-        {
-            (
-                format!(
-                    "{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}"
-                ),
-                format!("give each controller the principal {theirs}/HOST in {module}"),
-            )
+    if !has_kerberos(broker, listener) {
+        if ours.is_some() {
+            let cause = format!("listener {listener} does not accept Kerberos, but the controllers would");
+            return Some((cause, format!("remove {module} from {FILE}")));
         }
-        (true, Some(_)) => return rules_differ(broker, listener, controllers, listener),
+        return None;
+    }
+    let Some(ours) = ours else {
+        let cause = format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it");
+        return Some((cause, format!("write {module} into {FILE}, as in docs/guides/kerberos.md")));
     };
-    Some(fault)
+    if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE)
+        && theirs != ours
+    {
+        let cause =
+            format!("{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}");
+        return Some((cause, format!("give each controller the principal {theirs}/HOST in {module}")));
+    }
+    find_rules_mismatch(broker, listener, controllers, listener)
 }
 
-/// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
-/// the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be the super user `kafka`.
+/// The controllers' own listener, which Kafka's controllers inherit, must map principals to user names as the
+/// inter-broker listener does. With the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be
+/// the super user `kafka`.
 fn find_own_listener_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let between = broker.inter_broker_listener();
+    let inter_broker = broker.inter_broker_listener();
     let own = &controllers.own_listener;
-    let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
-    if both { rules_differ(broker, &between, controllers, own) } else { None }
+    let controllers_use_kerberos = controllers.kerberos.contains_key(own);
+    let brokers_use_kerberos = has_sasl(broker, &inter_broker) && has_kerberos(broker, &inter_broker);
+    if !controllers_use_kerberos || !brokers_use_kerberos {
+        return None;
+    }
+    find_rules_mismatch(broker, &inter_broker, controllers, own)
 }
 
-/// Compares the broker's listener `theirs` with the controllers' listener `ours`.
-fn rules_differ(
+/// Compares the principal-to-local rules of the broker's listener `theirs` with those of the controllers' listener `ours`.
+fn find_rules_mismatch(
     broker: &BrokerSettings,
     theirs: &str,
     controllers: &ControllerFacts,
@@ -110,7 +115,8 @@ mod tests {
         ] {
             let kerberos = service.iter().map(|name| at("IN", name)).collect();
             let controllers = ControllerFacts { kerberos, ..ControllerFacts::default() };
-            match (differs_at("IN", &BrokerSettings::of(settings.iter().copied()), &controllers), expected) {
+            match (find_listener_mismatch("IN", &BrokerSettings::of(settings.iter().copied()), &controllers), expected)
+            {
                 (None, None) => {}
                 (Some((_, remedy)), Some(part)) => assert!(remedy.contains(part), "{remedy}"),
                 (found, _) => panic!("{settings:?}: {found:?}"),
