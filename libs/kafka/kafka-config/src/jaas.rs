@@ -243,8 +243,8 @@ mod tests {
         for (text, part) in [
             ("", "not begin with a class"),
             ("\"a.B\" required;", "not begin with a class"),
-            ("a.B;", "none of required"),
-            ("a.B username=\"hunter2\";", "none of required"),
+            ("a.B;", "one of required"),
+            ("a.B username=\"hunter2\";", "one of required"),
             ("a.B required password=\"hunter2\"", "no ; at its end"),
             ("a.B required password=\"hunter2;", "no \" at its end"),
             ("a.B required password=\"hunter2\n\";", "no \" at its end"),
