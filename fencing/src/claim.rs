@@ -27,8 +27,8 @@ pub struct ObservedController {
     pub zk_version: ZkVersion,
 }
 
-/// Which quorum wrote a marker: the cluster, and the identity of the log within it. A log that is formatted again gets
-/// a new one.
+/// Identifies the quorum that wrote a marker, by its cluster and its log. A log that is formatted again gets a new
+/// identity.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct QuorumIdentity {
     /// Kafka's cluster id.
@@ -38,7 +38,7 @@ pub struct QuorumIdentity {
 }
 
 impl QuorumIdentity {
-    /// The identity of Kafka's own controllers, whose marker has no log id. Claims never use it, only giving back does.
+    /// The identity of Kafka's own controllers, whose marker has no log id. Only a rollback uses it, never a claim.
     pub fn for_apache_kafka(cluster_id: &str) -> Self {
         Self { cluster_id: cluster_id.to_owned(), log_id: String::new() }
     }
@@ -52,12 +52,13 @@ impl QuorumIdentity {
 /// Whether ZooKeeper's content is known to match the marker's position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SyncState {
-    /// The log is a copy of the content, and nothing of it has been written back since. So any difference comes from
-    /// other writers.
+    /// The log is a copy of ZooKeeper's content, and nothing has been written back to ZooKeeper since the copy. So any
+    /// difference comes from other writers.
     Copied,
     /// A full sync is unfinished or has never run, or something was left out because it was too large for a request.
     Running,
-    /// As [`Self::Running`], and the content has changes of another controller that the log has yet to take over.
+    /// Like [`Self::Running`], but ZooKeeper also has changes by another controller, which the log has yet to take
+    /// over.
     Overruling,
     /// The content matches the position, plus the first ops of the batch in progress.
     Done,
@@ -93,13 +94,13 @@ pub struct ObservedMarker {
     pub batch_end: Option<Offset>,
     /// The number of its ops that are in ZooKeeper.
     pub next_op: u32,
-    /// The version of the code that planned it.
+    /// The version of the projection code that planned the batch's ops.
     pub projection: u32,
 }
 
 impl ObservedMarker {
-    /// Whether a copy into a log was ever completed. As in Kafka, that takes an offset above 0, because every log
-    /// begins with offset 0.
+    /// Whether a copy into a log was ever completed. As in Kafka, only an offset above 0 counts, because every log has
+    /// a record at offset 0.
     pub(crate) fn copy_is_complete(&self) -> bool {
         self.position.last().is_some_and(|last| last > Offset(0))
     }
@@ -141,8 +142,8 @@ pub enum ControllerStep {
     Create,
     /// Another node is registered: delete that registration at this version, then create ours.
     Replace(ZkVersion),
-    /// It is already ours at this epoch (from another session of ours, or after a lost response): check that it does
-    /// not change.
+    /// The registration is already ours in this epoch (made in an earlier session, or by a claim whose response was
+    /// lost): check that it still has this version.
     Keep(ZkVersion),
 }
 
@@ -168,8 +169,8 @@ pub struct ClaimPlan {
     pub next: ClaimFollowUp,
     /// How far ZooKeeper is written (exclusive end).
     pub position: Position,
-    /// Whether another controller was active whose changes the log lacks. The operator's permission alone does not make
-    /// this true.
+    /// Whether the claim overrules another controller, which has been active and whose changes the log lacks. The
+    /// operator's permission to overrule does not by itself make this true.
     pub overrules: bool,
 }
 
@@ -218,7 +219,8 @@ pub enum ClaimRefusal {
         /// Our epoch.
         own_epoch: KRaftLeaderEpoch,
     },
-    /// A KRaft controller holds `/controller`, and no marker shows whose it is or which restarts it has seen.
+    /// A KRaft controller holds `/controller`, but there is no marker to show which quorum it belongs to, or which
+    /// broker restarts it has seen.
     #[error(
         "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, but /migration is missing or empty: it was \
          deleted, or a controller of another log claimed this ZooKeeper. Stop all controllers. If a broker's machine has \
@@ -287,13 +289,13 @@ pub enum ClaimRefusal {
         /// How our log differs.
         reason: String,
     },
-    /// A ZooKeeper-mode controller has been active since.
+    /// A controller in ZooKeeper mode has been active since our quorum last wrote to ZooKeeper.
     #[error(
         "another controller has been active in ZooKeeper since this quorum last wrote to it ({reason}), so it may \
          hold changes that the metadata log lacks; state ZK_GOVERNED does not end by itself"
     )]
     GovernedElsewhere {
-        /// What shows that.
+        /// The evidence for it, as shown to the operator.
         reason: String,
     },
 }
@@ -321,8 +323,8 @@ impl From<ClaimRefusal> for Error {
 
 /// Decides a claim of ZooKeeper.
 ///
-/// The facts are read in one multi-read behind a barrier, so that they belong to one moment and are no older than the
-/// call. A `/migration` without data counts as none. The first row that fits decides:
+/// The caller must read the facts in one multi-read after a barrier, so that they are consistent and up to date. A
+/// `/migration` without data counts as missing. The first row that matches decides:
 ///
 /// | `/controller_epoch` | `/controller` | `/migration` | log | decision |
 /// | --- | --- | --- | --- | --- |
@@ -354,7 +356,7 @@ impl From<ClaimRefusal> for Error {
 /// `voters` are the ids of our quorum's voters, `projection` is the version of our planning code.
 ///
 /// # Errors
-/// The refusal of the row that fits.
+/// The refusal in the first row that matches.
 pub fn decide_claim(
     facts: &ZkFacts,
     own: &KraftLeadership,
@@ -374,7 +376,8 @@ pub fn decide_claim(
     check_newest_log(facts, own, expected)?;
     let writer = facts.marker.as_ref().and_then(|marker| marker.writer);
     check_same_log(writer, own, expected)?;
-    // A controller of our quorum claims and creates the marker in one multi.
+    // Our controllers create the marker in the same multi as their claim. So at the first claim, a KRaft controller
+    // without a marker belongs to another quorum, or its marker was deleted.
     let is_first_claim = matches!(expected, ExpectedContent::Nothing) && facts.marker.is_none();
     if is_first_claim
         && let Some(holder) = facts.controller
@@ -435,7 +438,8 @@ fn check_governed_by_us(
     voters: &BTreeSet<NodeId>,
 ) -> Result<(), ClaimRefusal> {
     let Some(marker) = &facts.marker else { return check_held_by_us(facts.controller, voters) };
-    // The leader that has the operator's permission claims again without it after a lost session.
+    // The leader that began to overrule may continue. It has used up the operator's permission, so it has none when it
+    // claims again after a lost session.
     let is_own = marker.writer.is_some_and(|writer| (writer.id, writer.epoch) == (own.id, own.epoch));
     let reason = if marker.epoch_zk_version != Some(controller_epoch.zk_version) {
         marker.describe_epoch_change(controller_epoch.zk_version)
@@ -447,11 +451,14 @@ fn check_governed_by_us(
     Err(ClaimRefusal::GovernedElsewhere { reason })
 }
 
-/// The epochs of a log only rise, and each start of this controller begins a new one. So our own id with an epoch that
-/// our log does not know was written by a later state of this same log.
+/// Refuses a log that is an old copy of the one that has registered in `/controller`.
+///
+/// The epochs of a log only rise, and each start of this controller begins a new one. So if `/controller` has our own
+/// id with a higher epoch than ours, it was written from a later state of this same log.
 fn check_newest_log(facts: &ZkFacts, own: &KraftLeadership, expected: &ExpectedContent) -> Result<(), ClaimRefusal> {
     let Some(ObservedController { id, kraft_epoch: Some(holder_epoch), .. }) = facts.controller else { return Ok(()) };
-    // A marker at this point is ours. Without one, only a log that metadata was copied into can have claimed before.
+    // The caller has already refused foreign markers. Without a marker, our log can only have claimed before if the
+    // metadata has been copied into it.
     let of_this_log = facts.marker.is_some() || expected.extent().is_some();
     if of_this_log && id == own.id && holder_epoch > own.epoch {
         return Err(ClaimRefusal::OldCopy { id, holder_epoch, own_epoch: own.epoch });
@@ -459,8 +466,10 @@ fn check_newest_log(facts: &ZkFacts, own: &KraftLeadership, expected: &ExpectedC
     Ok(())
 }
 
-/// A data directory can be copied, and both copies be used. From then on each has its own epochs under the same
-/// numbers.
+/// Refuses a marker that was written from another copy of our log.
+///
+/// If a data directory is copied and both copies are used, they go through different epochs with the same numbers. Only
+/// the times at which those epochs began tell the copies apart.
 fn check_same_log(
     writer: Option<MarkerWriter>,
     own: &KraftLeadership,
@@ -479,7 +488,8 @@ fn check_same_log(
     }
 }
 
-/// `/controller` names the leader, but it can be deleted by hand; a claim always writes the marker as well.
+/// Refuses a leader that has been deposed, according to the marker. `/controller` would show that too, but it can be
+/// deleted by hand.
 fn check_newest_leader(writer: Option<MarkerWriter>, own: &KraftLeadership) -> Result<(), ClaimRefusal> {
     match writer {
         Some(MarkerWriter { id, epoch, .. }) if epoch > own.epoch || (epoch == own.epoch && id != own.id) => {
@@ -489,6 +499,7 @@ fn check_newest_leader(writer: Option<MarkerWriter>, own: &KraftLeadership) -> R
     }
 }
 
+/// Decides what to do with `/controller`, or refuses if a KRaft controller that is not older than us holds it.
 fn controller_step(holder: Option<ObservedController>, own: &KraftLeadership) -> Result<ControllerStep, ClaimRefusal> {
     let Some(holder) = holder else { return Ok(ControllerStep::Create) };
     match holder.kraft_epoch {
@@ -501,6 +512,7 @@ fn controller_step(holder: Option<ObservedController>, own: &KraftLeadership) ->
     }
 }
 
+/// Refuses a marker that our quorum did not write.
 pub(crate) fn check_own_marker(marker: &ObservedMarker, ours: &QuorumIdentity) -> Result<(), ClaimRefusal> {
     let writer = match &marker.quorum {
         Some(quorum) if quorum == ours => return Ok(()),
@@ -510,6 +522,7 @@ pub(crate) fn check_own_marker(marker: &ObservedMarker, ours: &QuorumIdentity) -
     Err(ClaimRefusal::ForeignMarker { writer, ours: ours.clone() })
 }
 
+/// For a ZooKeeper without a marker: refuses unless one of our voters holds `/controller` as a KRaft controller.
 fn check_held_by_us(holder: Option<ObservedController>, voters: &BTreeSet<NodeId>) -> Result<(), ClaimRefusal> {
     let reason = match holder {
         Some(ObservedController { id, kraft_epoch: Some(_), .. }) if voters.contains(&id) => return Ok(()),
@@ -519,6 +532,7 @@ fn check_held_by_us(holder: Option<ObservedController>, voters: &BTreeSet<NodeId
     Err(ClaimRefusal::GovernedElsewhere { reason })
 }
 
+/// Refuses a marker whose position, or whose batch in progress, is not in our log.
 pub(crate) fn check_in_log(
     marker: &ObservedMarker,
     extent: &metadata_core::leadership::LogExtent,
@@ -528,8 +542,8 @@ pub(crate) fn check_in_log(
         match extent.epoch_at(last) {
             Some(epoch) if epoch == marker.position.epoch => {}
             Some(epoch) => return Err(ahead(format!("but in our log offset {last} is of epoch {epoch}"))),
-            // A log that begins with a snapshot can't be compared there, but is not behind. If it resumes, it finds no
-            // image at that position, and does a full sync.
+            // The marker is older than the snapshot that our log begins with. The epochs can't be compared, but the log
+            // is not behind. If it tries to resume, it finds no image at that position, and does a full sync.
             None if extent
                 .epochs
                 .first()

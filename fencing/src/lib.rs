@@ -2,8 +2,8 @@
 //! quorum may claim a ZooKeeper ([`decide_claim`]), or any other store ([`StoreState`]).
 //!
 //! During a migration two kinds of controllers exist, and each can be slow, paused or cut off while another takes over.
-//! ZooKeeper's version checks keep them apart, not this crate. It decides *whether to try*, by tables that can be read
-//! and tested without a server.
+//! It is ZooKeeper's version checks that keep them apart. This crate only decides *whether to try* a write, using
+//! tables that can be read and tested without a server.
 //!
 //! Any KRaft epoch beats any ZooKeeper epoch:
 //!

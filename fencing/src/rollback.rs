@@ -13,10 +13,10 @@ use crate::claim::{
     check_in_log, check_own_marker,
 };
 
-/// What has to be done.
+/// The writes that a rollback consists of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackDecision {
-    /// What was found.
+    /// The state in which ZooKeeper was found.
     pub start_state: RollbackStartState,
     /// The new `/controller_epoch`, if it is raised.
     pub raise: Option<RaisedEpoch>,
@@ -24,11 +24,11 @@ pub struct RollbackDecision {
     pub delete_controller: Option<ZkVersion>,
     /// The version at which `/migration` is deleted.
     pub delete_marker: Option<ZkVersion>,
-    /// Why it must not be done yet.
+    /// What is only half written in ZooKeeper. While this is set, the rollback must not be carried out.
     pub unfinished: Option<String>,
 }
 
-/// Why nothing is given back.
+/// Why a rollback is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RollbackRefusal {
@@ -47,7 +47,7 @@ pub enum RollbackRefusal {
         /// The migration state in the log.
         state: ZkMigrationState,
     },
-    /// The same refusals as for a claim.
+    /// ZooKeeper was not written from this log, so a claim would be refused for the same reason.
     #[error(transparent)]
     NotOurs(ClaimRefusal),
     /// The role is held by a KRaft controller of another log, or by one of ours that is newer than this log.
@@ -92,7 +92,7 @@ pub enum RollbackRefusal {
          (`dump-log`), repair them in ZooKeeper, then delete /migration by hand and run this again"
     )]
     GovernedElsewhere {
-        /// What shows that.
+        /// The evidence for it, as shown to the operator.
         reason: String,
         /// What is only half written.
         unfinished: String,
@@ -155,15 +155,16 @@ impl RoleHolderKind {
     }
 }
 
-/// The values that every row works with.
+/// The inputs that all rows of the table at [`decide_rollback`] share.
 struct RollbackTable<'a> {
     epoch: Option<ObservedControllerEpoch>,
+    /// The highest controller epoch of either kind, in ZooKeeper or in our log.
     highest: i64,
     own: &'a OwnLogState,
 }
 
-/// The controller epoch that ZooKeeper needs after a rollback, so that brokers accept its controller again. It is above the highest
-/// epochs of both kinds that they may have seen.
+/// The controller epoch that ZooKeeper needs after a rollback, so that brokers accept its controller again. It is above
+/// both the highest ZooKeeper epoch and the highest KRaft epoch that they may have seen.
 ///
 /// # Errors
 /// [`RollbackRefusal::EpochOutOfRange`] if there is no such epoch.
@@ -218,7 +219,7 @@ fn raise_above(highest: i64) -> Result<ZkControllerEpoch, RollbackRefusal> {
 /// a controller can still be elected.
 ///
 /// # Errors
-/// The refusal of the row that fits.
+/// The refusal in the first row that matches.
 pub fn decide_rollback(
     facts: &ZkFacts,
     partition_epoch_max: Option<ZkControllerEpoch>,
@@ -240,7 +241,8 @@ pub fn decide_rollback(
         None if quorum.is_apache_kafka() => Ok(()),
         _ => check_own_marker(marker, quorum),
     });
-    // Node ids don't tell logs apart: after a rollback only the marker shows that something is ours.
+    // A later migration may use the same node ids with another log. So once our log is sealed, only our own marker
+    // proves that anything in ZooKeeper is still ours.
     if own.sealed && !matches!(ours, Some(Ok(()))) {
         return Ok(RollbackDecision::nothing(RollbackStartState::RolledBack));
     }
@@ -262,6 +264,8 @@ pub fn decide_rollback(
     }
 }
 
+/// The refusal for a `/controller` that is held by a KRaft controller of another quorum, or by one that is newer than
+/// our log.
 fn foreign_controller(
     id: NodeId,
     holder_epoch: KRaftLeaderEpoch,
@@ -277,6 +281,7 @@ fn foreign_controller(
 }
 
 impl RollbackDecision {
+    /// A decision to write nothing.
     fn nothing(start_state: RollbackStartState) -> Self {
         Self { start_state, raise: None, delete_controller: None, delete_marker: None, unfinished: None }
     }
@@ -332,6 +337,8 @@ impl RollbackTable<'_> {
         };
         let unfinished = if migrating && marker.quorum.is_some() { self.describe_partial_write(marker) } else { None };
 
+        // Our marker records the version of `/controller_epoch` after the claim. Kafka's marker does not, so there the
+        // claim holds as long as one of the quorum's voters is registered.
         let claim_holds = match (marker.quorum.is_some(), marker.epoch_zk_version) {
             (true, claimed) => claimed == Some(epoch.zk_version),
             (false, _) => controller.is_some(),
@@ -353,7 +360,8 @@ impl RollbackTable<'_> {
             return Err(RollbackRefusal::GovernedElsewhere { reason, unfinished });
         }
         let raise = match holder {
-            // The broker that is the active controller wrote it, and each of its writes checks the version.
+            // A broker is the active controller. Raising the epoch would fence it, because each of its writes checks
+            // the version of `/controller_epoch`.
             RoleHolderKind::Broker(_) => None,
             _ => Some(self.raise()?),
         };
@@ -365,8 +373,11 @@ impl RollbackTable<'_> {
         })
     }
 
-    /// What is only half written in ZooKeeper, according to the marker. A paused writer knows better: it leaves out
-    /// what it can't send, and from then on the marker shows a running sync permanently.
+    /// Describes what is only half written in ZooKeeper; `None` if nothing is.
+    ///
+    /// If dual-write is paused, its position counts instead of the marker's sync state. That is because the writer
+    /// leaves out entities that are too large to send, and the marker then shows a running sync for as long as they
+    /// exist.
     fn describe_partial_write(&self, marker: &ObservedMarker) -> Option<String> {
         if let Some(end) = marker.batch_end {
             return Some(format!(
@@ -388,6 +399,8 @@ impl RollbackTable<'_> {
         None
     }
 
+    /// Why a rollback without a marker must wait: until dual-write is paused, nothing shows how far ZooKeeper was
+    /// written.
     fn without_position(&self) -> Option<String> {
         if self.own.state == ZkMigrationState::Migration && self.own.drained.is_none() {
             return Some("/migration is gone, so it is unknown how far ZooKeeper was written".to_owned());

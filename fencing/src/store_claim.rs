@@ -13,7 +13,8 @@ pub struct StoredClaim {
     pub holder: KraftLeadership,
     /// When the holder's epoch began in its log; `None` if that log keeps no such times.
     pub epoch_began: Option<TimestampMs>,
-    /// The number of claims so far, including this one. It fences the writers of all earlier ones.
+    /// The number of claims so far, including this one. It is the fencing token that keeps out the writers of earlier
+    /// claims.
     pub count: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The port that reports which brokers are alive.
+//! The traits that report which brokers are alive, and which have replicas.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ pub enum BrokerSource {
     ZooKeeper,
     /// A registration request or a heartbeat.
     Registration,
-    /// The broker does not provide it; the operator's settings apply to all brokers.
+    /// The operator's settings, which apply to all brokers. Used for a fact that the broker itself does not provide.
     OperatorsSettings,
 }
 
@@ -74,9 +74,9 @@ pub struct BrokerPresence {
     pub incarnation: BrokerIncarnation,
     /// The id of its cluster, if known. The brokers of Kafka 3.9 don't publish it in `/brokers/ids`.
     pub cluster_id: Option<String>,
-    /// The levels of `metadata.version` that it supports, if known: for a broker in ZooKeeper mode exactly its
-    /// `inter.broker.protocol.version`. The brokers of Kafka 3.9 don't publish it in `/brokers/ids`, with one
-    /// exception: those below 2.7-IV0 write an older version of the znode.
+    /// The levels of `metadata.version` that it supports, if known. For a broker in ZooKeeper mode that is exactly its
+    /// `inter.broker.protocol.version`. The brokers of Kafka 3.9 don't publish it in `/brokers/ids`, but a protocol
+    /// version below 2.7-IV0 can be recognized there, because it uses an older format of the znode.
     pub metadata_versions: Option<MetadataVersionRange>,
     /// Why the entry can't be parsed, if so. The broker is alive all the same.
     pub malformed: Option<String>,

@@ -55,15 +55,15 @@ pub struct ControllerAnnouncement {
     pub zookeeper_fingerprint: Option<ZooKeeperFingerprint>,
     /// Whether it reached ZooKeeper at the last attempt; `None` if it has not tried or does not announce it.
     pub zookeeper_reachable: Option<bool>,
-    /// The settings by which it would decide as the leader, such as `num.partitions`: normalized, without those that
-    /// have their default, and without secrets.
+    /// The settings that would affect its decisions as the leader, such as `num.partitions`. They are normalized, and
+    /// leave out secrets and settings that have their default value.
     pub settings: BTreeMap<String, String>,
 }
 
 /// How far brokers in ZooKeeper mode have acknowledged the active controller's requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropagationProgress {
-    /// The controller epoch in ZooKeeper under which it was sent.
+    /// The ZooKeeper controller epoch under which the requests were sent.
     pub zk_epoch: ZkControllerEpoch,
     /// For each broker: the epoch of its registration, and the offset up to which it has acknowledged changes (exclusive).
     pub brokers: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
@@ -76,12 +76,12 @@ pub trait PeerAnnouncer: Send + Sync {
 
     /// Announces how far brokers have acknowledged this controller's requests, so that the next active controller can
     /// send them only what they lack.
-    fn announce_progress(&self, taken: PropagationProgress) {
-        let _ = taken;
+    fn announce_progress(&self, progress: PropagationProgress) {
+        let _ = progress;
     }
 
-    /// The last such announcement of the previous active controller, as far as it was received here. It may be
-    /// outdated: brokers may have acknowledged more since.
+    /// The last progress that this controller has received from the previous active controller. It may be outdated,
+    /// because brokers may have acknowledged more since.
     fn previous_leader_progress(&self) -> Option<PropagationProgress> {
         None
     }
@@ -101,7 +101,8 @@ pub trait ControllerWatch: Send {
     /// `Unavailable`; calling again continues, starting with the present state.
     async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>>;
 
-    /// Where this controller makes its own announcements; `None` if there are no listeners, as in a quorum of one.
+    /// Where this controller makes its own announcements; `None` if there is no other controller to receive them, as in
+    /// a quorum of one.
     fn announcer(&self) -> Option<Arc<dyn PeerAnnouncer>> {
         None
     }

@@ -1,4 +1,4 @@
-//! Text from ZooKeeper, brokers and clients on its way to an operator's terminal, log or shell.
+//! Escapes text from ZooKeeper, brokers and clients before it reaches an operator's terminal, log or shell.
 //!
 //! Names of racks, listeners, users and configs can contain any character, and their authors are not trusted with the
 //! operator's account. They are migrated unchanged, so they are made harmless only where they are shown.

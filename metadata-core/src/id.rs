@@ -71,7 +71,7 @@ newtype! {
 
 newtype! {
     /// Epoch of a broker's registration in KRaft: the offset of its `RegisterBrokerRecord`. (In ZooKeeper mode the
-    /// broker epoch is the czxid of `/brokers/ids/N`; the two never meet.)
+    /// broker epoch is the czxid of `/brokers/ids/N`; the two are never compared.)
     BrokerEpoch(i64)
 }
 

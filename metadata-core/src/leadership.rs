@@ -24,8 +24,8 @@ pub struct ZkClaim {
     pub epoch_zk_version: ZkVersion,
 }
 
-/// The most that ZooKeeper is known to have confirmed. Neither number ever decreases there, unless ZooKeeper is restored
-/// from a backup.
+/// The highest epoch and position that ZooKeeper is known to have confirmed. Neither ever decreases in ZooKeeper,
+/// unless it is restored from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ZkWatermark {
     /// The highest value of `/controller_epoch` after a claim.
@@ -89,7 +89,7 @@ impl ExpectedContent {
         }
     }
 
-    /// The same without the operator's permission, for every claim after the first.
+    /// Drops the operator's permission to overrule, which applies only to the first claim.
     #[must_use]
     pub fn without_overruling(self) -> Self {
         match self {

@@ -1,4 +1,4 @@
-//! Kafka's metadata, and every port through which it is stored. No IO, no clock, no random numbers.
+//! Kafka's metadata, and the traits (*ports*) through which it is stored. No IO, no clock, no random numbers.
 //!
 //! - [`id`], [`uuid`]: ids, epochs, versions and offsets as types of their own.
 //! - [`record`], [`codec`]: Kafka's metadata records and their bytes, generated from `schema/`.

@@ -150,10 +150,10 @@ impl MetadataVersion {
     /// The version in which a [`RegisterBrokerRecord`](crate::record::RegisterBrokerRecord) is written.
     pub fn register_broker_record_version(self) -> i16 {
         match self {
-            at if at >= Self::V4_3_IV0 => 4,
-            at if at >= Self::V3_7_IV2 => 3,
-            at if at >= Self::V3_4_IV0 => 2,
-            at if at >= Self::V3_3_IV3 => 1,
+            version if version >= Self::V4_3_IV0 => 4,
+            version if version >= Self::V3_7_IV2 => 3,
+            version if version >= Self::V3_4_IV0 => 2,
+            version if version >= Self::V3_3_IV3 => 1,
             _ => 0,
         }
     }
@@ -162,8 +162,8 @@ impl MetadataVersion {
     /// is an exception: Kafka writes its partitions in version 0 (`ZkMigrationClient.scala`).
     pub fn partition_record_version(self) -> i16 {
         match self {
-            at if at >= Self::V4_0_IV1 => 2,
-            at if at >= Self::V3_7_IV2 => 1,
+            version if version >= Self::V4_0_IV1 => 2,
+            version if version >= Self::V3_7_IV2 => 1,
             _ => 0,
         }
     }

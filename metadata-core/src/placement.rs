@@ -40,21 +40,22 @@ pub struct ReplicaPlacer {
     fenced: Vec<PlacementCandidate>,
     /// Every registered broker, even one that shuts down.
     all: Vec<NodeId>,
+    /// How many different racks the live brokers are in.
     racks: usize,
 }
 
 impl ReplicaPlacer {
-    /// Uses the brokers of this image. A broker gets no new replicas while it shuts down. Afterwards it counts like any
-    /// other fenced one (`BrokerHeartbeatManager`). Otherwise topics with a replica on every broker could not be
-    /// created while a broker restarts.
+    /// Uses the brokers of this image. A broker gets no new replicas during its controlled shutdown. Once it is fenced
+    /// it can get them again, as in Kafka (`BrokerHeartbeatManager`), because topics with a replica on every broker
+    /// could otherwise not be created while a broker restarts.
     pub fn from_image(image: &MetadataImage) -> Self {
         let mut ring = Vec::new();
         let mut fenced = Vec::new();
         for (id, broker) in image.cluster().brokers() {
-            match (broker.fenced, broker.in_controlled_shutdown) {
-                (true, _) => fenced.push(id),
-                (false, true) => {}
-                (false, false) => ring.push(id),
+            if broker.fenced {
+                fenced.push(id);
+            } else if !broker.in_controlled_shutdown {
+                ring.push(id);
             }
         }
         Self::of(image, &ring, &fenced)
@@ -93,8 +94,9 @@ impl ReplicaPlacer {
 
         let number = usize::try_from(partition.0).unwrap_or_default();
         let first = start.wrapping_add(number) % alive;
-        // The distance between leader and followers grows with each round. Otherwise all followers of one broker's
-        // partitions would be on the next broker. Within a round it is the same, so that followers are even too.
+        // The distance between leader and followers grows each time the leaders have gone once around the ring.
+        // Otherwise all followers of one broker's partitions would be on the next broker. Within one such round the
+        // distance is constant, so that followers are spread evenly too.
         let shift = if alive > 1 { (start / alive).wrapping_add(number / alive) % (alive - 1) } else { 0 };
         let mut rest: VecDeque<&PlacementCandidate> =
             (1..alive).filter_map(|step| self.ring.get((first + step) % alive)).collect();
@@ -105,9 +107,10 @@ impl ReplicaPlacer {
         let mut chosen: Vec<&PlacementCandidate> = self.ring.get(first).into_iter().collect();
         let mut racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|candidate| &candidate.rack).collect();
         while chosen.len() < replicas {
-            let elsewhere =
+            let in_unused_rack =
                 rest.iter().position(|candidate| racks.len() < self.racks && !racks.contains(&candidate.rack));
-            let next = rest.remove(elsewhere.unwrap_or(0));
+            // Prefer a live broker in an unused rack, then any live broker, and only then a fenced one.
+            let next = rest.remove(in_unused_rack.unwrap_or(0));
             let Some(candidate) = next.or_else(|| self.fenced.get(chosen.len().saturating_sub(alive))) else { break };
             racks.insert(&candidate.rack);
             if racks.len() >= self.racks {
@@ -119,8 +122,9 @@ impl ReplicaPlacer {
         Ok(chosen.into_iter().map(|candidate| candidate.id).collect())
     }
 
-    /// [`Self::place`] for a topic that can't be refused any more. Missing replicas are never added later, so if that fails
-    /// it takes whichever brokers there are, in turn; fewer than `replicas` only if no more are registered.
+    /// Like [`Self::place`], but for a topic that can no longer be refused. Missing replicas are never added later, so
+    /// if `place` fails, this takes the registered brokers in turn, whatever their state. It returns fewer than
+    /// `replicas` only if fewer brokers are registered.
     pub fn place_best_effort(&self, partition: PartitionId, start: usize, replicas: usize) -> Vec<NodeId> {
         self.place(partition, start, replicas).unwrap_or_else(|_| {
             let first = start.wrapping_add(usize::try_from(partition.0).unwrap_or_default()) % self.all.len().max(1);

@@ -1,20 +1,21 @@
 //! Ranges of producer ids that belong to the log alone, while brokers may take others from ZooKeeper (`docs/guides/old-releases.md`).
 //!
-//! Below `inter.broker.protocol.version` 3.0 a broker raises ZooKeeper's counter itself, and no controller can stop it. So the log gets
-//! its ids *below* the counter: the counter is raised once by a whole range, as if for one large block. It then stays above every id in
-//! use, so a rollback or a second migration needs nothing.
+//! Below `inter.broker.protocol.version` 3.0 a broker raises ZooKeeper's counter itself, and no controller can stop it.
+//! So the log gets its ids *below* the counter: the counter is raised once by a whole range, as if for one large block.
+//! The counter then stays above every id in use, so nothing has to be adjusted for a rollback or a second migration.
 //!
-//! All ids are divided into ranges of `RANGE_SIZE`. Those with an odd number are reserved for the log, and the counter moves in those
-//! with an even one. So the log's next id alone shows whether it has a range, and where that ends.
+//! All ids are divided into numbered ranges of `RANGE_SIZE`. The odd ranges are reserved for the log, and ZooKeeper's
+//! counter moves within the even ones. So the log's next id alone shows whether it has a range, and where that ends.
 
 use crate::id::ProducerId;
 use crate::record::{ProducerIdsRecord, VersionedRecord};
 
-/// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
-/// thousand blocks. There are enough ids to skip that many nine trillion times.
+/// How many producer ids the log skips, in case a controller in ZooKeeper mode is handing them out without our
+/// knowledge: a thousand blocks. There are enough ids to skip that many nine trillion times.
 pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
-/// The ids in a range. They last three years at 10,000 new producers a second, and there are ranges for four million reservations.
+/// How many ids a range has. They last three years at 10,000 new producers a second, and there are enough ranges for
+/// four million reservations.
 pub(crate) const RANGE_SIZE: i64 = 1 << 40;
 
 /// A range of producer ids that only the log hands out.
@@ -37,6 +38,7 @@ impl ReservedRange {
             Some(id) => id.0.max(0) / RANGE_SIZE,
             None => 0,
         };
+        // The next odd number after `highest`.
         let number = (highest + 1) | 1;
         if number < i64::MAX / RANGE_SIZE { Some(Self { number }) } else { None }
     }

@@ -63,8 +63,9 @@ pub trait StoreProjection: Send + Sync {
     /// `differences_max` differences are listed; all are counted. A migration is not finalized after a comparison that
     /// has counted nothing as compared, unless the image is empty.
     ///
-    /// The image of a load's records must not differ from the store, even before the first full sync: that is how a migration
-    /// confirms its copy, unless the store [checks its loads](crate::store::StoreCapability::checks_loads).
+    /// An image that was built from the store's own load must compare as equal, even before the first full sync. That
+    /// is how a migration confirms its copy, unless the store [checks its
+    /// loads](crate::store::StoreCapability::checks_loads).
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`. A malformed entity is a difference, not an error.

@@ -129,20 +129,22 @@ pub struct PartitionSurvey {
     pub epoch_max: Option<ZkControllerEpoch>,
     /// How many have a znode version above the partition epoch in our image. Their brokers know the lower one.
     pub version_above: u64,
-    /// How many have a znode version below it. Brokers that know the higher one ignore the next controller's requests.
+    /// How many have a znode version below the partition epoch in our image. Brokers that know the higher epoch ignore
+    /// the next controller's requests.
     pub version_below: u64,
     /// The first few mismatches of either kind, a sentence each.
     pub mismatch_examples: Vec<String>,
 }
 
-/// A run of a broker that began while the brokers had no controller of their own. After a power cut it may lack messages.
+/// A broker restart that happened while the brokers had no controller of their own. If its machine lost power, the
+/// broker may lack messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerRestart {
     /// The broker.
     pub id: NodeId,
     /// The transaction that created its znode in `/brokers/ids`.
     pub czxid: i64,
-    /// Whether it is still in an ISR that has other members too, and that was written before this run began.
+    /// Whether the broker is still in an ISR that has other members too, and that was written before the restart.
     pub shares_older_isr: bool,
 }
 

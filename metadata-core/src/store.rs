@@ -54,42 +54,42 @@ impl StoreCapability {
         }
     }
 
-    /// The same with or without [`Self::full_sync`].
+    /// Sets [`Self::full_sync`].
     #[must_use]
     pub fn with_full_sync(mut self, full_sync: bool) -> Self {
         self.full_sync = full_sync;
         self
     }
 
-    /// The same with or without [`Self::transactions`].
+    /// Sets [`Self::transactions`].
     #[must_use]
     pub fn with_transactions(mut self, transactions: bool) -> Self {
         self.transactions = transactions;
         self
     }
 
-    /// The same with or without [`Self::lossless`].
+    /// Sets [`Self::lossless`].
     #[must_use]
     pub fn with_lossless(mut self, lossless: bool) -> Self {
         self.lossless = lossless;
         self
     }
 
-    /// The same with or without [`Self::has_brokers`].
+    /// Sets [`Self::has_brokers`].
     #[must_use]
     pub fn with_brokers(mut self, has_brokers: bool) -> Self {
         self.has_brokers = has_brokers;
         self
     }
 
-    /// The same with or without [`Self::checks_loads`].
+    /// Sets [`Self::checks_loads`].
     #[must_use]
     pub fn with_checked_loads(mut self, checks_loads: bool) -> Self {
         self.checks_loads = checks_loads;
         self
     }
 
-    /// The same with this [`Self::batches_in_flight_max`].
+    /// Sets [`Self::batches_in_flight_max`].
     #[must_use]
     pub fn with_batches_in_flight_max(mut self, batches: usize) -> Self {
         self.batches_in_flight_max = batches;
@@ -256,10 +256,15 @@ pub struct SyncReport {
     pub written: u64,
     /// Entities deleted.
     pub deleted: u64,
-    /// Records that the log must import from the store, which keeps them. Firstly, producer ids that were handed out: an id
-    /// that is handed out twice makes brokers confuse the messages of two producers. Secondly, changes that others made
-    /// after the store was loaded under this claim. Thirdly, partitions that another controller has changed: a leader
-    /// epoch never goes back. The store is in step only once the log has these records and another sync finds none.
+    /// Records for what the store has and the log lacks. The sync has left these parts of the store alone, and the log
+    /// must import them:
+    ///
+    /// - producer ids that were handed out, because an id that is handed out twice makes brokers confuse the messages
+    ///   of two producers;
+    /// - changes that others made after the store was loaded under this claim;
+    /// - partitions that another controller has changed, because a leader epoch must never go back.
+    ///
+    /// The store is in sync only once the log has these records and another sync finds none.
     pub ahead: Vec<VersionedRecord>,
     /// Metadata that the store can't hold. It never blocks the sync.
     pub unrepresentable: Vec<UnrepresentableEntity>,
@@ -409,8 +414,9 @@ pub trait StoreWriter: Send {
         Ok(None)
     }
 
-    /// Removes what only protects the claim from operators, because the migration is about to be finalized. The claim
-    /// still holds, and the next one protects itself again. By default there is nothing to remove.
+    /// Removes whatever protects the claim from accidental deletion by an operator, because the migration is about to
+    /// be finalized. The claim still holds, and the next claim adds the protection again. By default there is nothing
+    /// to remove.
     ///
     /// # Errors
     /// As for [`Self::barrier`].
@@ -418,8 +424,8 @@ pub trait StoreWriter: Send {
         Ok(())
     }
 
-    /// The settings that others write into the store as well; `None` if only this writer does, which is the default. A writer that
-    /// wraps another must pass this on.
+    /// Access to the settings that others write into the store as well. `None` if only this writer writes them, which
+    /// is the default. A writer that wraps another must forward this call.
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
         None
     }
@@ -438,21 +444,23 @@ pub trait SharedSettings: Send {
     /// future loses nothing.
     async fn wait_for_foreign_write(&mut self);
 
-    /// The records that a log at `image`, where the store must be, needs in order to match the store: the settings, and
-    /// topics that others have created. Only entities with a notification since the last call are checked, or all of
-    /// them if `everything` is set; the first call of a writer checks all. If more of the settings are gone than the
-    /// store's safety limit allows, the records leave them in the log, because the store was more likely emptied than
-    /// changed. Nothing is written.
+    /// The records that the log needs in order to match the store: for changed settings, and for topics that others
+    /// have created. The store must be at the position of `image`. Nothing is written.
+    ///
+    /// Only entities with a notification since the last call are checked, unless `everything` is set or this is the
+    /// writer's first call. If more settings are gone than the store's safety limit allows, no records remove them from
+    /// the log, because it is more likely that the store was emptied than that they were all deleted.
     ///
     /// # Errors
     /// `Conflict`: the store is at another position, or a predecessor's batch is half written. Otherwise as for
     /// [`StoreWriter::barrier`].
     async fn read_missing_records(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>>;
 
-    /// Changes the settings from `before`, where the store must be, to `after`. Returns no records once the store is
-    /// confirmed to hold the change; then write it to the log, too. If the store differs from `before` in the settings
-    /// to be changed, it writes nothing and returns what a log at `before` lacks: add that to the log, and decide on
-    /// the change again.
+    /// Changes the settings from `before` to `after`. The store must be at the position of `before`.
+    ///
+    /// Returns no records once the store is confirmed to hold the change; the caller then writes it to the log, too. If
+    /// the store differs from `before` in the settings to be changed, this writes nothing, and returns the records that
+    /// the log lacks. The caller then appends those to the log, and decides on the change again.
     ///
     /// # Errors
     /// `Invalid`, not applied: the store can't hold the change. `Conflict` as for [`Self::read_missing_records`]. If the outcome is

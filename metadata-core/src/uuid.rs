@@ -42,9 +42,9 @@ impl Uuid {
         Self((((most as u128) << 64) | least as u128).to_be_bytes())
     }
 
-    /// The id made of the first half of a hash: with the version and variant of a UUID for custom data (RFC 9562,
-    /// version 8), so it is never a reserved one, and without a leading `-`, which Kafka avoids for its own ids as
-    /// well.
+    /// The id made of the first half of a hash. It gets the version and variant of a UUID for custom data (RFC 9562,
+    /// version 8), so it is never a reserved id. Its first bit is cleared so that its text never starts with `-`, which
+    /// Kafka avoids for its own ids as well.
     pub const fn of_hash(hash: [u8; 32]) -> Self {
         let [mut a, b, c, d, e, f, mut version, h, mut variant, j, k, l, m, n, o, p, ..] = hash;
         a &= 0x7f;

@@ -2,9 +2,11 @@
 //! write, and whether the znodes that they create are as restricted as the existing ones.
 //!
 //! Brokers set a znode's list when they create it, and `zookeeper.set.acl` may have been turned on years after the
-//! first topic. One znode's list therefore says nothing about another's, so all of them are read. The exception is a
-//! cluster with more than [`PARTITIONS_READ_MAX`] partitions, where that takes minutes, because ZooKeeper can't read
-//! lists in batches. There, each topic's own znode and the state of its last partition, the oldest and the newest, represent the rest.
+//! first topic. One znode's list therefore says nothing about another's, so all of them are read.
+//!
+//! The exception is a cluster with more than [`PARTITIONS_READ_MAX`] partitions. ZooKeeper can't read lists in batches,
+//! so reading all of them would take minutes. In such a cluster only the oldest and the newest znode of each topic are
+//! read: the topic's own, and the state of its last partition.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,17 +57,22 @@ pub async fn read_container_lists(connector: &dyn ZkConnector, client: &ZkClient
     read_some(connector, client, false).await
 }
 
-async fn read_some(connector: &dyn ZkConnector, client: &ZkClientConfig, contained: bool) -> Result<AccessLists> {
+/// Reads the lists of the containers and, if `includes_contents` is set, those of the znodes in them.
+async fn read_some(
+    connector: &dyn ZkConnector,
+    client: &ZkClientConfig,
+    includes_contents: bool,
+) -> Result<AccessLists> {
     let session = connector.connect().await.map_err(connect_error)?;
     let mut lists = AccessLists::default();
-    let mut read = add_containers(&mut lists, &session, client).await;
-    if read.is_ok() && contained {
-        read = add_contained(&mut lists, &session, client, PARTITIONS_READ_MAX).await;
+    let mut result = add_containers(&mut lists, &session, client).await;
+    if result.is_ok() && includes_contents {
+        result = add_contained(&mut lists, &session, client, PARTITIONS_READ_MAX).await;
     }
     if let Err(error) = session.close().await {
         tracing::debug!("the session that read the access lists was not closed: {error}");
     }
-    read.map(|()| lists)
+    result.map(|()| lists)
 }
 
 async fn add_containers(lists: &mut AccessLists, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
@@ -74,6 +81,7 @@ async fn add_containers(lists: &mut AccessLists, session: &Arc<dyn ZkSession>, c
     for_each_acl(session.as_ref(), containers, |path, (), acl| check_znode(lists, &path, &acl, &known)).await
 }
 
+/// Adds the lists of all znodes that are not containers.
 async fn add_contained(
     lists: &mut AccessLists,
     session: &Arc<dyn ZkSession>,
@@ -85,25 +93,27 @@ async fn add_contained(
 
     let containers: BTreeSet<String> = path::containers().collect();
     let children = reader.children_of(containers.iter().cloned().collect()).await?;
-    let within = containers
+    let child_paths = containers
         .iter()
         .zip(children)
         .flat_map(|(container, names)| names.into_iter().flatten().map(move |name| format!("{container}/{name}")));
     let roots = ROOTS.iter().map(|root| (*root).to_owned());
-    // Containers are judged one by one, everything else together with what is below it.
-    let trees: BTreeSet<String> = within.chain(roots).filter(|path| !containers.contains(path)).collect();
+    // `add_containers` has checked the containers. Every other path is the root of a subtree, which is checked as a
+    // whole.
+    let trees: BTreeSet<String> = child_paths.chain(roots).filter(|path| !containers.contains(path)).collect();
 
     let (topics, trees): (Vec<_>, Vec<_>) =
         trees.into_iter().partition(|path| matches!(ZnodeKind::of(path), ZnodeKind::Topic(_)));
     let partitions = reader.children_of(topics.iter().map(|topic| format!("{topic}/partitions")).collect()).await?;
     let reads_all = partitions.iter().flatten().map(Vec::len).sum::<usize>() <= partitions_max;
-    let of_topics = topics.into_iter().zip(partitions);
-    let of_topics = of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
-    let of_topics = of_topics.map(|path| (path, ())).collect();
-    for_each_acl(session.as_ref(), of_topics, |path, (), acl| check_znode(lists, &path, &acl, &known)).await?;
+    let topic_paths = topics.into_iter().zip(partitions);
+    let topic_paths =
+        topic_paths.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
+    let topic_paths = topic_paths.map(|path| (path, ())).collect();
+    for_each_acl(session.as_ref(), topic_paths, |path, (), acl| check_znode(lists, &path, &acl, &known)).await?;
 
-    for some in trees.chunks(TREES_AT_ONCE) {
-        let found = reader.walk(some.to_vec(), |_| true).await?;
+    for chunk in trees.chunks(TREES_AT_ONCE) {
+        let found = reader.walk(chunk.to_vec(), |_| true).await?;
         let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
         for_each_acl(session.as_ref(), written.collect(), |path, (), acl| check_znode(lists, &path, &acl, &known))
             .await?;
@@ -111,7 +121,7 @@ async fn add_contained(
     Ok(())
 }
 
-/// The same for a backup that was already read, access lists included.
+/// Like [`read_all_lists`], but takes the lists from a backup instead of reading them from ZooKeeper.
 pub fn summarize_access_lists(backup: &ZkBackup, client: &ZkClientConfig) -> AccessLists {
     let mut lists = AccessLists::default();
     let known = client_identities(client);
@@ -121,6 +131,8 @@ pub fn summarize_access_lists(backup: &ZkBackup, client: &ZkClientConfig) -> Acc
     lists
 }
 
+/// Records in `lists` whether the znode is locked against a client with the `known` identities, and whether it is
+/// restricted.
 fn check_znode(lists: &mut AccessLists, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
     if path == BROKER_IDS {
         let is_open = |entry: &ZkAclEntry| entry.scheme == "world" && entry.permissions.contains(ZkPermissions::CREATE);
@@ -151,7 +163,8 @@ fn add_znode(group: &mut ZnodeGroup, path: &str) {
     group.count += 1;
 }
 
-/// The znodes at and below the path of a topic: all, or its own and the state of its last partition.
+/// The paths of a topic whose lists are read: all of them if `reads_all` is set, otherwise only the topic's own znode
+/// and the state of its last partition.
 fn znodes_of_topic(topic: String, partitions: Vec<String>, reads_all: bool) -> Vec<String> {
     let parent = format!("{topic}/partitions");
     if !reads_all {
@@ -217,7 +230,8 @@ fn is_written(path: &str) -> bool {
     }
 }
 
-/// What controllers need of a znode that they write. Creating or deleting one needs a permission of its parent.
+/// The permissions that controllers need on a znode that they write. Parents need more, because ZooKeeper checks the
+/// parent's list when a child is created or deleted.
 fn find_needed_permissions(path: &str) -> ZkPermissions {
     use ZnodeKind::{Container, Partition, Partitions, Topic, User, UserClients};
     match ZnodeKind::of(path) {

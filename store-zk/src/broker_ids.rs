@@ -84,7 +84,8 @@ async fn read_and_watch(
     Ok((brokers, Box::pin(async move { select_all(watches).await.0 })))
 }
 
-/// Adds the reports with these names to the brokers that made them in their present run.
+/// Reads the children of `/log_dir_event_notification` with these `names`, and counts each report for the broker that
+/// made it. Reports from before that broker's current registration are ignored.
 async fn count_log_dir_failures(
     session: &Arc<dyn ZkSession>,
     names: &[String],
@@ -103,7 +104,9 @@ async fn count_log_dir_failures(
             Ok(Some(broker)) => {
                 let is_of_this_run =
                     matches!(broker.incarnation, BrokerIncarnation::Znode { czxid } if czxid < reported_at);
-                broker.log_dir_failures += u32::from(is_of_this_run);
+                if is_of_this_run {
+                    broker.log_dir_failures += 1;
+                }
             }
             Ok(None) => {}
             Err(reason) => tracing::warn!(%reason, "a report in /log_dir_event_notification names no broker"),
@@ -112,7 +115,8 @@ async fn count_log_dir_failures(
     Ok(())
 }
 
-/// The registration in each child, and a watch on each.
+/// Reads the children of `/brokers/ids` with these `names`, and sets a watch on each. A controller's entry is watched,
+/// but not returned as a broker.
 async fn read_registrations(
     session: &Arc<dyn ZkSession>,
     names: &[String],
@@ -172,11 +176,11 @@ impl BrokerIds for ZkBrokerIds {
                 watch.await;
                 self.watch = None;
             }
-            let first = self.last.is_none();
+            let is_first_read = self.last.is_none();
             match self.read_and_watch().await {
-                Ok(now) if first || self.last.as_ref() != Some(&now) => {
-                    self.last = Some(now.clone());
-                    return Ok(now);
+                Ok(brokers) if is_first_read || self.last.as_ref() != Some(&brokers) => {
+                    self.last = Some(brokers.clone());
+                    return Ok(brokers);
                 }
                 Ok(_) => {}
                 Err(error) => {

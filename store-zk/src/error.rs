@@ -1,4 +1,4 @@
-//! Converts ZooKeeper's errors to those of the ports.
+//! Converts ZooKeeper's errors to the [`Error`] of `metadata_core`.
 
 use metadata_core::error::{Error, ErrorKind};
 use zk_session::{ConnectError, UnknownCause, ZkCode, ZkError};

@@ -36,9 +36,9 @@ pub struct ZkStoreOptions {
     pub check_topic_config: TopicConfigCheck,
     /// `delete.topic.enable`: see `ZnodeImporter::with_topics_deleted`.
     pub delete_topics: bool,
-    /// Whether brokers keep writing settings themselves after the claim, as brokers without migration settings do,
-    /// because they take the claiming controller for one of them. Then ZooKeeper decides the order of changes, and
-    /// writers have [`SharedSettings`](metadata_core::store::SharedSettings).
+    /// Whether brokers keep writing settings themselves after the claim. Brokers without migration settings do, because
+    /// they take the claiming controller for one in ZooKeeper mode. ZooKeeper then decides the order of changes, and
+    /// the store's writers offer [`SharedSettings`](metadata_core::store::SharedSettings).
     pub brokers_write: bool,
     /// How the claiming controller appears in `/brokers/ids`.
     pub registration: ControllerZnodeRegistration,
@@ -54,8 +54,9 @@ pub struct ZkStoreOptions {
     pub accepts_loss: bool,
     /// Returns the current time. It only matters for the age of change notifications.
     pub now: fn() -> TimestampMs,
-    /// The most that ZooKeeper has confirmed. The store raises it, and compares ZooKeeper with it at each claim. To
-    /// notice a restore from a backup after an election or a restart, share it with the quorum and keep it.
+    /// The highest epoch and position that ZooKeeper has confirmed. The store raises this watermark, and compares
+    /// ZooKeeper with it at each claim to detect a restore from a backup. For that to work across elections and
+    /// restarts, share it with the quorum and persist it.
     pub watermark: watch::Sender<Option<ZkWatermark>>,
 }
 
@@ -66,7 +67,7 @@ impl ZkStoreOptions {
         Self::of(Arc::new(FixedQuorum::new(quorum, voters)))
     }
 
-    /// The same, for a quorum whose members may change.
+    /// Like [`Self::new`], but for a quorum whose members may change.
     pub fn of(quorum: Arc<dyn QuorumMembership>) -> Self {
         Self {
             quorum,

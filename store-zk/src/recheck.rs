@@ -1,4 +1,5 @@
-//! Tells a znode that differs from the log from one that a broker has changed since the log took over its settings.
+//! Compares znodes a second time, to find out whether a difference from the log is real, or only a broker's change that
+//! the log has not imported yet.
 //!
 //! Dual-write can be paused, but brokers can't. So a recheck begins before the log takes over what they have written,
 //! and finishes during the pause that follows:
@@ -7,7 +8,7 @@
 //! | --- | --- | --- |
 //! | the znode as it is now | either | equal |
 //! | the znode as it was read for the log | either | equal |
-//! | neither | no | different: the log has had its chance |
+//! | neither | no | different: the log would have imported it by now |
 //! | neither | yes | changing: nothing is known |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,7 @@ pub enum RecheckOutcome {
 #[doc(hidden)]
 pub struct ZnodeRecheck {
     paths: Vec<String>,
+    /// For each of `paths`, the zxid of its last write when the recheck began.
     last_writes: Vec<Option<i64>>,
     followed: Arc<FollowedSettings>,
 }
@@ -73,7 +75,7 @@ impl ZnodeRecheck {
         let mut comparer = ZnodeComparer::new((&context).into(), usize::MAX);
         compare_entities(&mut comparer, reader, image, &context, &import, &entities).await?;
         let different_now = list_differing_paths(comparer);
-        // After the comparison, so that no write that it has seen is missed.
+        // Read the zxids after the comparison, so that they include every write that the comparison has seen.
         let last_writes_now = read_last_writes(reader, &self.paths).await?;
 
         let projector = ImageProjector::new(image, &context);
@@ -88,7 +90,7 @@ impl ZnodeRecheck {
         let different_as_read = list_differing_paths(comparer);
 
         let mut outcomes = BTreeMap::new();
-        for ((path, before), now) in self.paths.into_iter().zip(self.last_writes).zip(last_writes_now) {
+        for ((path, zxid_before), zxid_now) in self.paths.into_iter().zip(self.last_writes).zip(last_writes_now) {
             let Some(entity) = ProjectedEntity::from_path(&path) else {
                 outcomes.insert(path, RecheckOutcome::Different);
                 continue;
@@ -97,7 +99,7 @@ impl ZnodeRecheck {
             let was_equal = was_read && !different_as_read.contains(&path);
             let outcome = if was_equal || !different_now.contains(&path) {
                 RecheckOutcome::Equal
-            } else if before == now {
+            } else if zxid_before == zxid_now {
                 RecheckOutcome::Different
             } else {
                 RecheckOutcome::Changing

@@ -1,7 +1,9 @@
-//! A ZooKeeper that went back in time, for example because it was restored from a backup: `docs/design/two-writers.md`.
+//! Detects that ZooKeeper went back in time, for example because it was restored from a backup:
+//! `docs/design/two-writers.md`.
 //!
-//! A claim notices it by the [`ZkWatermark`] and records it in the marker, where every later leader finds it. From then
-//! on no setting is taken from ZooKeeper into the log, until an operator has had the log's settings written there.
+//! A claim notices it by comparing ZooKeeper with the [`ZkWatermark`], and records it in the marker, where every later
+//! leader finds it. From then on the log imports no setting from ZooKeeper, until an operator requests a repair, which
+//! writes the log's settings to ZooKeeper.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,7 +12,7 @@ use metadata_core::id::{Position, ZkControllerEpoch};
 use metadata_core::leadership::{ExpectedContent, ZkWatermark};
 use znodes::znode::marker::MigrationMarker;
 
-/// ZooKeeper has less than it once confirmed. The text says what to do about that.
+/// The error for a ZooKeeper that has lost writes which it had confirmed. Its message tells the operator what to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "ZooKeeper went back in time, as after a restore from a backup, so it may have ACLs, \
@@ -33,7 +35,8 @@ pub(crate) struct RestoreFlags {
 impl RestoreFlags {
     pub(crate) fn publish(&self, is_restored: bool) {
         self.is_restored.store(is_restored, Ordering::Relaxed);
-        // A request is for the restore that the operator has seen, not for a later one.
+        // Once ZooKeeper is no longer marked as restored, clear the request for a repair, so that it does not apply to
+        // a later restore that the operator has not seen.
         self.is_repair_requested.fetch_and(is_restored, Ordering::Relaxed);
     }
 }
@@ -50,7 +53,7 @@ pub(crate) fn is_behind_watermark(
         return false;
     }
     let is_behind = match marker {
-        // A claim has replaced a marker that was deleted by hand.
+        // A claim has recreated a marker that was deleted by hand. Its position is at the start, but nothing was lost.
         Some(MigrationMarker { position: Position::START, chain: Some(chain), .. })
             if matches!(chain.sync, SyncState::Running | SyncState::Overruling) =>
         {

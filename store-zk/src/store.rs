@@ -96,15 +96,16 @@ impl ZkStore {
         self.foreign_writes.load(Ordering::Relaxed)
     }
 
-    /// What the last writer of this store left as it is in ZooKeeper because it is too large for a request. It is
-    /// synchronized once it fits.
+    /// The entities that the last writer of this store did not update in ZooKeeper, because they are too large for a
+    /// request. Each is written once it fits.
     #[doc(hidden)]
     pub fn oversized_entities(&self) -> Vec<UnrepresentableEntity> {
         self.oversized_entities.lock().clone()
     }
 
-    /// What brokers have written into ZooKeeper while the last writer of this store was active and the log can't hold,
-    /// with the reason and the remedy. It stays as it is in ZooKeeper, and is listed here for as long as it exists.
+    /// The settings that brokers have written to ZooKeeper and that the log can't hold, as found by the last writer of
+    /// this store. Each comes with the reason and the remedy. They stay as they are in ZooKeeper, and are listed for as
+    /// long as they exist.
     #[doc(hidden)]
     pub fn held_back(&self) -> Vec<ImportProblem> {
         self.held_back.lock().clone()
@@ -123,8 +124,9 @@ impl ZkStore {
         self.restore.is_repair_requested.store(self.is_restored(), Ordering::Relaxed);
     }
 
-    /// Begins to compare these znodes again, because brokers may have written them during a comparison. Next, have this
-    /// store's writer take over everything that brokers have written and pause, and call [`Self::finish_recheck`].
+    /// Begins a second comparison of these znodes, because brokers may have written them during the first. The caller
+    /// must then let this store's writer import everything that brokers have written, pause the writer, and call
+    /// [`Self::finish_recheck`].
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
@@ -237,8 +239,7 @@ impl MetadataStore for ZkStore {
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
         let session = self.ensure_session().await?;
-        // Read behind everything that this session or an earlier one wrote, because a follower that lags must not
-        // answer.
+        // `read_position` syncs first, so that a lagging ZooKeeper server can't hide earlier writes from the load.
         let position = read_position(&session).await?;
         let reader = BulkReader::new(session, Arc::clone(&self.counters));
         let context =
@@ -286,16 +287,16 @@ impl MetadataStore for ZkStore {
                 "this claim is not the last one made on this store; claim again, then ask for the writer",
             )
         };
-        let waiting = {
+        let pending = {
             let mut slot = self.pending_claim.lock().await;
             let claimed_last =
-                slot.take_if(|waiting| claimed.leadership.fence == StoreFence::ZooKeeper(waiting.held.zk));
+                slot.take_if(|pending| claimed.leadership.fence == StoreFence::ZooKeeper(pending.held.zk));
             claimed_last.ok_or_else(stale)?
         };
         // The chain's requests must be the only ones on their connection.
-        self.session.lock().await.take_if(|session| Arc::ptr_eq(session, &waiting.session));
+        self.session.lock().await.take_if(|session| Arc::ptr_eq(session, &pending.session));
 
-        let mut held = waiting.held;
+        let mut held = pending.held;
         if claimed.next == ClaimFollowUp::FullSync {
             // The caller knows what changed since the marker was written, which the marker itself can't show.
             held.next = ClaimFollowUp::FullSync;
@@ -321,8 +322,8 @@ impl MetadataStore for ZkStore {
             settings_changed: noticed.clone(),
             now: self.options.now,
         };
-        let expected = waiting.expected.without_overruling();
-        let commands = start(Arc::clone(&self.connector), waiting.session, waiting.claimant, expected, held, options);
+        let expected = pending.expected.without_overruling();
+        let commands = start(Arc::clone(&self.connector), pending.session, pending.claimant, expected, held, options);
         Ok(Box::new(ChainWriter::new(commands, BATCHES_IN_FLIGHT_MAX, noticed)))
     }
 }

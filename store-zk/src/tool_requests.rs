@@ -18,7 +18,8 @@ use crate::read::BulkReader;
 pub enum ToolRequest {
     /// Delete the topic with this name (Kafka's event `TopicDeletion`).
     DeleteTopic(String),
-    /// The same, after the active controller has renamed the znode so that no later controller carries it out.
+    /// A request to delete this topic, whose znode the active controller has renamed so that no later controller
+    /// carries it out.
     IgnoredDeletion(String),
     /// Move replicas (`ZkPartitionReassignment`).
     ReassignPartitions,
@@ -66,10 +67,12 @@ pub(crate) async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolReques
     Ok(reader.children(path::PENDING_DELETIONS).await?.into_iter().map(to_request).collect())
 }
 
+/// A request for each topic whose znode lists a partition that `image` does not have.
 pub(crate) fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage) -> Vec<ToolRequest> {
     let has_grown = |topic: &AssignedTopic| {
         let Some(id) = image.topics().id(&topic.name) else { return false };
-        // Old tools drop the id. Another id is that of a deleted topic, which ZooKeeper is about to lose.
+        // A missing id is accepted, because old tools drop it. A different id belongs to a deleted topic, which
+        // dual-write is about to remove from ZooKeeper.
         if topic.id.is_some_and(|written| written != id) {
             return false;
         }

@@ -74,11 +74,12 @@ pub(crate) async fn compare(
     Ok(comparison)
 }
 
+/// Reads the znodes of the claim, and derives from them how an image is projected onto this ZooKeeper.
 pub(crate) async fn read_context(
     session: &Arc<dyn ZkSession>,
     options: &ZkStoreOptions,
 ) -> Result<(ClaimZnodes, ProjectionContext)> {
-    // Read behind everything that was acknowledged, because a follower that lags must not look like a divergence.
+    // Sync first, so that a lagging ZooKeeper server does not look like a divergence.
     session.sync("/").await.map_err(|error| zk_error("sync before the comparison", error))?;
     let observed = observe(session).await?;
     let claimed = observed.controller_epoch.ok_or_else(|| {
@@ -111,7 +112,8 @@ pub(crate) async fn compare_entities(
             if let ProjectedEntity::Topic(name) = entity
                 && image.topics().id(name).is_some()
             {
-                // It is listed among the requests, because no sync removes it.
+                // A deletion mark is reported as an ignored request instead of a difference, because no sync removes
+                // it.
                 found.remove(&path::pending_deletion(name));
             }
             if context.settings == SettingsAuthority::InZooKeeper {
@@ -124,7 +126,7 @@ pub(crate) async fn compare_entities(
     Ok(())
 }
 
-/// Takes out of the comparison what brokers that write settings may leave behind.
+/// Excludes from the comparison the harmless znodes that brokers leave behind when they write settings.
 fn remove_leftovers_of_brokers(
     entity: &ProjectedEntity,
     image: &MetadataImage,
@@ -146,6 +148,7 @@ fn remove_leftovers_of_brokers(
     }
 }
 
+/// Compares the expected znodes of one entity with those that were found, including any that should not exist.
 pub(crate) fn compare_one(
     comparer: &mut ZnodeComparer,
     expected: Vec<ExpectedZnode>,

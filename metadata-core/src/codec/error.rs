@@ -1,5 +1,5 @@
-//! Why bytes are not a message, or a message can't be encoded: record, field, offset and reason. Never a value, because
-//! it could be a secret.
+//! The errors of decoding and encoding. They name the record, the field, the offset and the reason, but never a value,
+//! because it could be a secret.
 
 use std::fmt;
 
@@ -97,9 +97,9 @@ pub enum DecodeReason {
     TagSize {
         /// The tag.
         tag: u32,
-        /// The size before the field.
+        /// The size that is declared in front of the field.
         declared: usize,
-        /// The size of the field.
+        /// How many bytes the field really takes.
         consumed: usize,
     },
     /// Bytes after the end.

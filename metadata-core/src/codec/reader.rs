@@ -208,7 +208,7 @@ impl<'a> SliceReader<'a> {
         Ok(self.uvarint()?.checked_sub(1).map(|length| length as usize))
     }
 
-    /// The same where null is not allowed.
+    /// Like `Self::compact_length`, for a field that must not be null.
     ///
     /// # Errors
     /// As `Self::compact_length`, and `Null`.

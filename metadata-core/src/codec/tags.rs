@@ -115,8 +115,8 @@ pub(crate) fn read_tags(
     let mut previous = None;
     let mut unknown = Vec::new();
     for _ in 0..reader.uvarint().map_err(in_tags)? {
-        let at = reader.offset();
-        let refuse = |reason| in_tags(DecodeError::new(at, reason));
+        let tag_offset = reader.offset();
+        let refuse = |reason| in_tags(DecodeError::new(tag_offset, reason));
         let tag = reader.uvarint().map_err(in_tags)?;
         if let Some(previous) = previous.filter(|previous| *previous >= tag) {
             return Err(refuse(DecodeReason::TagOrder { found: tag, previous }));
@@ -139,7 +139,7 @@ pub(crate) fn read_tags(
     Ok(UnknownTags::new(unknown))
 }
 
-/// The same for a struct that has no tagged fields of its own.
+/// Reads the tag section of a struct that has no tagged fields of its own, so that every tag is unknown.
 pub(crate) fn read_unknown_tags(reader: &mut SliceReader<'_>) -> Result<UnknownTags, DecodeError> {
     read_tags(reader, 0, 0, |_, _| Ok(false))
 }

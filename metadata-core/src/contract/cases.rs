@@ -134,6 +134,7 @@ struct OpenStore {
     image: MetadataImage,
 }
 
+/// Turns the error of the step `what` into a broken promise, for `map_err`.
 fn text(what: &'static str) -> impl Fn(Error) -> BrokenPromise {
     move |error| BrokenPromise(format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome()))
 }
@@ -212,7 +213,7 @@ impl OpenStore {
         self.submit_in(TransactionPart::None, records)
     }
 
-    /// The same for a batch of a transaction.
+    /// Like [`Self::submit`], for a batch that is part of a transaction.
     fn submit_in(
         &mut self,
         txn: TransactionPart,
@@ -236,8 +237,8 @@ impl OpenStore {
         workload(seed, self.store.capability().lossless).draw_changes(&self.image, count)
     }
 
-    /// The store holds exactly `image`, and reports its position. (Captures no reference to the writer, which need not
-    /// be `Sync`.)
+    /// Checks that the store holds exactly `image`, and reports that image's position. The future captures no reference
+    /// to `self`, because the writer need not be `Sync`.
     fn holds(
         &self,
         image: &MetadataImage,
@@ -362,6 +363,7 @@ fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
     missing.chain(surplus).collect::<Vec<_>>().join("; ")
 }
 
+/// Checks that the operation `what` was refused, and returns its error.
 fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, BrokenPromise> {
     match result {
         Ok(position) => Err(BrokenPromise(format!("{what} was acknowledged at {position}"))),
@@ -433,9 +435,9 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Case
     }
     open.holds(&open.image).await?;
 
-    let now = projection.compare(&open.image, 1).await.map_err(text("comparison"))?;
-    ensure!(now.total().compared > 0, "the comparison looked at nothing");
-    ensure!(now.total().divergent == 0, "the store differs from what was written: {:?}", now.differences);
+    let latest = projection.compare(&open.image, 1).await.map_err(text("comparison"))?;
+    ensure!(latest.total().compared > 0, "the comparison looked at nothing");
+    ensure!(latest.total().divergent == 0, "the store differs from what was written: {:?}", latest.differences);
     let earlier = projection.compare(&copied, 1).await.map_err(text("comparison"))?;
     ensure!(earlier.total().divergent > 0, "the comparison overlooks twenty changes");
     Ok(CaseOutcome::Passed)
@@ -553,7 +555,7 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
         images.push(old.image.clone());
     }
 
-    // Their receipts are not awaited.
+    // A newer leader claims before these receipts are awaited.
     let leadership = harness.elect_next_leader().await;
     let expected = log_with(old.image.position());
     let claimed = old.store.claim(&leadership, &expected).await.map_err(text("newer claim"))?;
@@ -906,11 +908,11 @@ async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(
     open.write(vec![at_latest_version(handed_out)]).await?;
     // An image without these ids, as after another controller was active in the store.
     let report = open.writer.full_sync(&before).await.map_err(text("sync"))?;
-    let told = match report.ahead.as_slice() {
+    let reported = match report.ahead.as_slice() {
         [VersionedRecord { record: MetadataRecord::ProducerIds(ids), .. }] => Some(ids.next_producer_id),
         _ => None,
     };
-    ensure!(told == Some(next_producer_id), "the sync tells {:?}", report.ahead);
+    ensure!(reported == Some(next_producer_id), "the sync tells {:?}", report.ahead);
     let stored = load(&*open.store).await?.producer_id();
     ensure!(stored == Some(next_producer_id), "{next_producer_id} came next, and after the sync {stored:?}");
     let expected = log_with(open.image.position());
@@ -962,7 +964,7 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
     Ok(CaseOutcome::Passed)
 }
 
-/// The image with three topics of `before` in it, under other ids.
+/// Adds three topics of `before` to `image`, with the same names and partitions but new ids.
 fn with_topics_created_anew(
     before: &MetadataImage,
     image: &MetadataImage,

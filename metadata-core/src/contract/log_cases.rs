@@ -145,6 +145,7 @@ macro_rules! ensure {
     };
 }
 
+/// Turns the error of the step `what` into a broken promise, for `map_err`.
 fn text(what: &'static str) -> impl Fn(Error) -> BrokenPromise {
     move |error| BrokenPromise(format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome()))
 }
@@ -184,10 +185,12 @@ impl ElectedLog {
         Ok(self.log.end().await.map_err(text("end"))?.end_offset)
     }
 
+    /// An append outside any transaction, at the offset `expected`.
     fn outside(&self, expected: Offset, records: Vec<VersionedRecord>) -> AppendRequest {
         AppendRequest { epoch: self.epoch, expected: Some(expected), txn: TransactionPart::None, records }
     }
 
+    /// An append that is part of a transaction, and so expects no offset.
     fn within(&self, txn: TransactionPart, records: Vec<VersionedRecord>) -> AppendRequest {
         AppendRequest { epoch: self.epoch, expected: None, txn, records }
     }
@@ -305,7 +308,7 @@ async fn a_transaction_is_seen_as_a_whole_at_its_end(harness: &mut dyn LogHarnes
         ensure!(position.end_offset == start, "what is not visible yet moved the end from {start} to {position}");
         led.check_topics(&[]).await?;
     }
-    // Another writer's batch takes its place at once.
+    // A batch outside the transaction is visible at once, and comes before the transaction in the log.
     led.write(7..8).await?;
     led.check_topics(&[7]).await?;
     let position = led.accept(led.within(TransactionPart::End { batches: 3 }, vec![topic(2), end()])).await?;

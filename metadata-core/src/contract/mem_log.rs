@@ -71,7 +71,9 @@ struct MemLogState {
     /// The image at the end of each batch. This is cheap because images share their content.
     images: Vec<MetadataImage>,
     epochs: Vec<(KRaftLeaderEpoch, Offset)>,
+    /// The batches of the open transaction, if there is one.
     staged: Option<Vec<Vec<VersionedRecord>>>,
+    /// How many of the next appends lose their answer.
     reply_lost: usize,
     /// Nothing before this offset can be read.
     start: Offset,
@@ -115,7 +117,7 @@ impl MemLog {
         }
     }
 
-    /// The same with one bug.
+    /// An empty log that has this bug.
     pub fn broken(mutant: LogMutant) -> Self {
         Self { broken: Some(mutant), ..Self::new() }
     }
@@ -206,8 +208,8 @@ impl MemLog {
     fn try_append(&self, append: AppendRequest) -> Result<Position> {
         let leader = *self.leader.borrow();
         let refused = |kind, reason: String| Err(Error::not_applied(kind, reason));
-        let foreign = append.epoch != leader.epoch && !self.is(LogMutant::StaleEpochAccepted);
-        if foreign || !leader.active {
+        let is_other_epoch = append.epoch != leader.epoch && !self.is(LogMutant::StaleEpochAccepted);
+        if is_other_epoch || !leader.active {
             return refused(
                 ErrorKind::ControllerFenced,
                 format!("decided under epoch {}, the log is in epoch {}", append.epoch, leader.epoch),
@@ -235,7 +237,7 @@ impl MemLog {
         }
 
         let discarded = || Error::not_applied(ErrorKind::Conflict, "no such transaction is open; begin again");
-        let whole = append.txn == TransactionPart::None;
+        let is_outside_transaction = append.txn == TransactionPart::None;
         let batches = match append.txn {
             TransactionPart::None => vec![append.records],
             TransactionPart::Begin | TransactionPart::In if self.is(LogMutant::TransactionShownEarly) => {
@@ -275,8 +277,8 @@ impl MemLog {
                 }
             }
             loader.replay_batch(base, next, leader.epoch, TimestampMs(next.0), &records).map_err(|error| {
-                // Only in a transaction is it too late to tell which append was wrong.
-                let kind = if whole { ErrorKind::Invalid } else { ErrorKind::Conflict };
+                // A transaction is only replayed at its End, when it is too late to tell which append was wrong.
+                let kind = if is_outside_transaction { ErrorKind::Invalid } else { ErrorKind::Conflict };
                 Error::not_applied(kind, "a record contradicts the log").with_source(error)
             })?;
             written.push((base, next, records, loader.image().clone()));
@@ -406,7 +408,7 @@ impl MetadataLog for MemLog {
         self.state().image()
     }
 
-    /// Nothing is purged by itself.
+    /// Has nothing to do, because this log never purges records by itself. Only the mutant removes some here.
     fn hold(&self, _end_offset: Offset) {
         if self.is(LogMutant::HeldIsRemoved) {
             let mut state = self.state();

@@ -31,7 +31,9 @@ struct MemStoreState {
     claim: Option<KraftLeadership>,
     /// When the epoch of the claim began in the claimant's log.
     began: Option<TimestampMs>,
+    /// How many claims were made. The latest count is the fencing token.
     claims: u128,
+    /// How many of the next batches fail: see [`MemStore::fail_batches`].
     failing: usize,
     answers_lost: usize,
     transaction: Option<MemTransaction>,
@@ -47,7 +49,7 @@ struct MemTransaction {
 }
 
 impl MemStoreState {
-    /// Applies the late batch that no barrier stopped.
+    /// For [`StoreMutant::UnknownLandsLater`]: applies the delayed batch, once a barrier has passed.
     fn land(&mut self) {
         if let Some((image, _)) = self.late.take_if(|(_, behind_barrier)| *behind_barrier) {
             self.position = image.position();
@@ -82,7 +84,7 @@ impl MemStore {
         store
     }
 
-    /// The same store, which reports this capability. It behaves as before.
+    /// Makes the store report this capability, without changing how it behaves.
     #[must_use]
     pub fn declaring(self, capability: StoreCapability) -> Self {
         Self { declared: Some(capability), ..self }
@@ -158,7 +160,8 @@ impl MemStore {
         Ok(())
     }
 
-    /// Writes a batch. `held` tells whether the claim held when it was submitted; only a mutant uses it.
+    /// Writes a batch. `claim` is the writer's leadership and fencing token. `held` tells whether that claim held when
+    /// the batch was submitted; only a mutant uses it.
     fn apply(&self, claim: (KraftLeadership, u128), batch: &MetadataBatch, held: bool) -> Result<Position> {
         let mut state = self.state();
         if state.failing > 0 {

@@ -170,14 +170,14 @@ impl StoreMutant {
 
     /// What a store with this bug holds after a sync.
     pub(super) fn after_sync(self, before: &MetadataImage, after: &MetadataImage) -> MetadataImage {
-        let old = |id| after.topics().name(id).and_then(|name| before.topics().id(name)).unwrap_or(id);
+        let old_id = |id| after.topics().name(id).and_then(|name| before.topics().id(name)).unwrap_or(id);
         match self {
             Self::SyncDoesNothing => before.clone(),
             Self::SyncKeepsOldId => {
                 let kept = records(after).map(|mut record| {
                     match &mut record {
-                        MetadataRecord::Topic(topic) => topic.topic_id = old(topic.topic_id),
-                        MetadataRecord::Partition(partition) => partition.topic_id = old(partition.topic_id),
+                        MetadataRecord::Topic(topic) => topic.topic_id = old_id(topic.topic_id),
+                        MetadataRecord::Partition(partition) => partition.topic_id = old_id(partition.topic_id),
                         _ => {}
                     }
                     record

@@ -18,7 +18,7 @@ use crate::record::{
 };
 use crate::uuid::Uuid;
 
-/// Names that have caused bugs: everything that is sanitised, Kafka's own, and long ones.
+/// Names of the kinds that have caused bugs: with characters that Kafka sanitizes, or with a special meaning in Kafka.
 const USERS: [&str; 6] = ["alice", "CN=bob,OU=ops", "user/1@prod", "müller%20*~", "<default>", "a b"];
 const CLIENTS: [&str; 3] = ["client-1", "client/1@domain", "*"];
 const TOPIC_CONFIGS: [(&str, &str); 3] =
@@ -97,7 +97,7 @@ impl ChangeWorkload {
         name.map(str::to_owned)
     }
 
-    /// Brokers 1 to 6, three of them in an order that rotates.
+    /// Three consecutive brokers out of 1 to 6, wrapping around.
     fn draw_replicas(&mut self) -> Vec<NodeId> {
         let first = i32::try_from(self.draw_below(6)).unwrap_or(0);
         (0..3).map(|n| NodeId((first + n) % 6 + 1)).collect()
@@ -133,7 +133,7 @@ impl ChangeWorkload {
         let mut changes = Vec::with_capacity(count);
         while changes.len() < count {
             let change = self.draw_change(delta.image());
-            // The generator looks only at the image, so a change that can't be replayed would be a bug of its own.
+            // Each change is drawn for the current image, so replay can only fail if the generator has a bug.
             if delta.replay_all(&change).is_ok() {
                 changes.push(change);
             }

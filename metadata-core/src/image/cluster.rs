@@ -12,8 +12,8 @@ use crate::record::{
     RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord,
 };
 
-/// The epoch in a broker's registration that stands for a controller: see [`ClusterImage::listed_controllers`]. No broker has it,
-/// because its epoch is an offset, or the id of a transaction in ZooKeeper.
+/// The broker epoch that marks a registration as a controller's: see [`ClusterImage::listed_controllers`]. No real
+/// broker has it, because a broker's epoch is a log offset or a ZooKeeper zxid, and so never negative.
 pub const LISTED_CONTROLLER_EPOCH: BrokerEpoch = BrokerEpoch(-2);
 
 /// The address of a listener, and its security protocol.
@@ -120,11 +120,11 @@ impl ClusterImage {
     }
 
     pub(super) fn register_broker(&mut self, record: &RegisterBrokerRecord) {
-        let (own, other) = match record.broker_epoch {
+        let (target, other) = match record.broker_epoch {
             LISTED_CONTROLLER_EPOCH => (&mut self.listed_controllers, &mut self.brokers),
             _ => (&mut self.brokers, &mut self.listed_controllers),
         };
-        own.insert(record.broker_id, Arc::new(BrokerRegistration::from(record)));
+        target.insert(record.broker_id, Arc::new(BrokerRegistration::from(record)));
         other.remove(&record.broker_id);
     }
 
@@ -135,6 +135,7 @@ impl ClusterImage {
     }
 
     pub(super) fn change_broker(&mut self, change: &BrokerRegistrationChangeRecord) -> Result<(), RecordConflict> {
+        // These are Kafka's codes. In both fields 0 means "no change".
         let fenced = match change.fenced {
             -1 => Some(false),
             0 => None,
@@ -148,7 +149,9 @@ impl ClusterImage {
         };
         self.update_broker(change.broker_id, change.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
-            broker.in_controlled_shutdown |= shutdown;
+            if shutdown {
+                broker.in_controlled_shutdown = true;
+            }
             if !change.log_dirs.is_empty() {
                 broker.directories = sorted(&change.log_dirs);
             }

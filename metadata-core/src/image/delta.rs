@@ -166,28 +166,29 @@ impl MetadataDelta {
         Ok(())
     }
 
-    /// Only partitions that have such replicas change, and their epoch increases (`TopicDelta.java`).
+    /// Clears the eligible leader replicas of one topic, or of all topics if the name is empty. Only partitions that
+    /// have such replicas change, and their partition epoch increases (`TopicDelta.java`).
     fn clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), RecordConflict> {
         let topics = &mut self.image.topics;
-        let has_any =
+        let has_elr =
             |partition: &PartitionRegistration| !(partition.elr.is_empty() && partition.last_known_elr.is_empty());
         let topic_filter = match record.topic_name.as_str() {
             "" => None,
             name => Some(topics.id(name).ok_or_else(|| RecordConflict::UnknownTopicName(name.to_owned()))?),
         };
-        let concerned = |key: &TopicPartition| topic_filter.is_none_or(|id| id == key.topic_id);
-        let found: Vec<_> = topics
+        let is_in_scope = |key: &TopicPartition| topic_filter.is_none_or(|id| id == key.topic_id);
+        let affected: Vec<_> = topics
             .all_partitions()
-            .filter(|(key, partition)| concerned(key) && has_any(partition))
+            .filter(|(key, partition)| is_in_scope(key) && has_elr(partition))
             .map(|(key, partition)| (key, Arc::clone(partition)))
             .collect();
-        let none = PartitionChangeRecord {
+        let clearing_change = PartitionChangeRecord {
             eligible_leader_replicas: Some(Vec::new()),
             last_known_elr: Some(Vec::new()),
             ..PartitionChangeRecord::default()
         };
-        for (key, partition) in found {
-            topics.set_partition(key, partition.merge(&none)?);
+        for (key, partition) in affected {
+            topics.set_partition(key, partition.merge(&clearing_change)?);
         }
         Ok(())
     }

@@ -315,11 +315,14 @@ impl AclsImage {
             .filter_map(|id| self.entries.get(id).map(|entry| (*id, entry)))
     }
 
-    /// The patterns of a resource type whose names `name` begins with, the longest first, whatever their pattern types.
+    /// The patterns of a resource type whose name is a prefix of `name`, the longest first, regardless of their pattern
+    /// types.
     ///
-    /// The time is linear in the length of `name`, which a client chooses before it is authorized: each step goes to the
-    /// preceding pattern, and from there to the prefix that both share (as Kafka's `StandardAuthorizerData.checkSection`).
+    /// The time must stay linear in the length of `name`, because a client chooses it before it is authorized. So each
+    /// step looks at the preceding pattern in the map. If that is not a prefix of `name`, the search skips to the
+    /// prefix that the two share (as in Kafka's `StandardAuthorizerData.checkSection`).
     pub fn find_prefix_patterns(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
+        // The key that sorts after all patterns with this name.
         let last_with = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
         let mut found = Vec::new();
         let mut end = Bound::Included(last_with(name));
@@ -362,6 +365,7 @@ impl AclsImage {
 
     pub(super) fn remove(&mut self, id: AclId) -> Option<Arc<AccessControlEntry>> {
         let entry = self.entries.remove(&id)?;
+        // Decrement the principal's count. It is only put back if it stays above 0.
         if entry.names_a_host()
             && let Some(count @ 2..) = self.host_entry_counts.remove(&entry.principal)
         {

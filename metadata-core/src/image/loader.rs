@@ -10,6 +10,7 @@ use crate::record::{MetadataRecord, VersionedRecord};
 /// an Abort in the same commit make the aborted ones visible).
 #[derive(Debug, Clone)]
 pub struct ImageLoader {
+    /// The image with everything that was replayed, including the records of an open transaction.
     working: MetadataImage,
     /// The image before the open transaction's Begin, while one is open.
     before_txn: Option<MetadataImage>,

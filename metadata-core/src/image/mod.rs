@@ -145,8 +145,8 @@ impl MetadataImage {
         &self.quotas
     }
 
-    /// The quotas of a user, alone and together with client ids; `None` is the default user. The cost depends only on
-    /// the result.
+    /// The quotas of a user, including those for the user with a client id; `None` is the default user. The cost
+    /// depends only on the size of the result.
     pub fn quotas_of_user<'a>(
         &'a self,
         user: Option<&'a str>,

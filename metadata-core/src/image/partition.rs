@@ -62,8 +62,8 @@ pub struct PartitionRegistration {
     pub leader_recovery_state: LeaderRecoveryState,
 }
 
-/// Empty if all are MIGRATING, so that "unknown" has only one form. Otherwise there must be as many directories as
-/// replicas, whatever they are.
+/// The directories as an image stores them: empty if all are MIGRATING, so that "unknown" has only one form. A list
+/// that is not empty must have one directory for each replica.
 fn normalize_directories(
     directories: &[DirectoryId],
     replica_count: usize,
@@ -173,6 +173,7 @@ impl PartitionRegistration {
             leader_epoch: LeaderEpoch(self.leader_epoch.0.wrapping_add(i32::from(names_leader))),
             partition_epoch: PartitionEpoch(self.partition_epoch.0.wrapping_add(1)),
             leader_recovery_state: match change.leader_recovery_state {
+                // Kafka's code for "no change".
                 -1 => self.leader_recovery_state,
                 code => recovery_state(code)?,
             },

@@ -35,8 +35,8 @@ impl MetadataImage {
         self.to_records_at(self.metadata_version_or_lowest())
     }
 
-    /// The same at a metadata version other than the image's own. The records still contain the image's own level.
-    /// [`MetadataVersion::HIGHEST`] can express every image.
+    /// Like [`Self::to_records`], but with the record versions of another metadata version. The `metadata.version` in
+    /// the records is still the image's own. [`MetadataVersion::HIGHEST`] can express every image.
     ///
     /// # Errors
     /// As [`Self::to_records`].
@@ -125,7 +125,7 @@ impl MetadataImage {
         Some(id)
     }
 
-    /// The name of the first such partition, for example `orders-0`.
+    /// The name of the first partition that `is_wanted` accepts, for example `orders-0`.
     fn find_partition(&self, is_wanted: fn(&PartitionRegistration) -> bool) -> Option<String> {
         let (key, _) = self.topics.all_partitions().find(|(_, partition)| is_wanted(partition))?;
         let topic = self.topics.name(key.topic_id).map_or("", |name| name);

@@ -10,14 +10,19 @@ use crate::id::{NodeId, TopicId};
 /// A summary of all partitions of an image. It depends only on what they are, not on how they came to be.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartitionTally {
+    /// How many replicas each broker has.
     replicas: KeyCounts<NodeId>,
+    /// How many partitions each broker leads.
     leaders: KeyCounts<NodeId>,
-    /// Members of the ISR of partitions that have a leader.
+    /// How many ISRs each broker is in, counting only partitions that have a leader.
     in_sync: KeyCounts<NodeId>,
-    /// Partitions by their number of replicas, and by topic.
+    /// How many partitions there are for each pair of replica count and topic.
     sizes: KeyCounts<(usize, TopicId)>,
+    /// The partitions that have no leader, are being reassigned, or are under-replicated.
     unsettled: OrdSet<TopicPartition>,
+    /// How many partitions are not led by their first replica.
     not_preferred: usize,
+    /// For each broker, the partitions whose replica is in a failed log directory.
     lost: OrdMap<NodeId, OrdSet<TopicPartition>>,
 }
 
@@ -32,7 +37,8 @@ impl PartitionTally {
         self.leaders.0.get(&broker).copied().unwrap_or_default()
     }
 
-    /// In how many partitions that have a leader a broker is in sync. A partition without one keeps its last ISR.
+    /// How many ISRs a broker is in. Partitions without a leader don't count, because they keep their last ISR even if
+    /// its members are down.
     pub fn in_sync_count(&self, broker: NodeId) -> usize {
         self.in_sync.0.get(&broker).copied().unwrap_or_default()
     }
@@ -62,7 +68,7 @@ impl PartitionTally {
         self.lost.get(&broker).into_iter().flatten().copied()
     }
 
-    /// Follows the change of a partition; `None` stands for one that does not exist.
+    /// Updates the statistics for the change of one partition. `None` means that the partition does not exist.
     pub(super) fn apply_change(
         &mut self,
         key: TopicPartition,
@@ -76,10 +82,12 @@ impl PartitionTally {
         let size = |partition: &PartitionRegistration| (partition.replicas.len(), key.topic_id);
         self.sizes.replace(before.map(size), after.map(size));
 
-        match (before.is_some_and(is_unsettled), after.is_some_and(is_unsettled)) {
-            (false, true) => drop(self.unsettled.insert(key)),
-            (true, false) => drop(self.unsettled.remove(&key)),
-            _ => {}
+        let was_unsettled = before.is_some_and(is_unsettled);
+        let is_now_unsettled = after.is_some_and(is_unsettled);
+        if is_now_unsettled && !was_unsettled {
+            self.unsettled.insert(key);
+        } else if was_unsettled && !is_now_unsettled {
+            self.unsettled.remove(&key);
         }
 
         for broker in before.into_iter().flat_map(PartitionRegistration::lost_replicas) {
@@ -95,8 +103,12 @@ impl PartitionTally {
         }
 
         let not_preferred = |partition: &PartitionRegistration| partition.leader != partition.replicas.first().copied();
-        self.not_preferred += usize::from(after.is_some_and(not_preferred));
-        self.not_preferred -= usize::from(before.is_some_and(not_preferred));
+        if after.is_some_and(not_preferred) {
+            self.not_preferred += 1;
+        }
+        if before.is_some_and(not_preferred) {
+            self.not_preferred -= 1;
+        }
     }
 }
 

@@ -107,10 +107,11 @@ impl TopicsImage {
         &self.partitions
     }
 
-    /// The partitions that were added, changed or removed since `before`, at the cost of what the two don't share.
+    /// The partitions that were added, changed or removed since `before`. This is cheap, because it skips what the two
+    /// images share.
     pub fn partitions_changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = TopicPartition> {
         before.partitions.diff(&self.partitions).map(|item| match item {
-            DiffItem::Add(place, _) | DiffItem::Remove(place, _) | DiffItem::Update { new: (place, _), .. } => *place,
+            DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => *key,
         })
     }
 
@@ -137,16 +138,16 @@ impl TopicsImage {
     }
 
     pub(super) fn set_partition(&mut self, key: TopicPartition, registration: PartitionRegistration) {
-        let is = Arc::new(registration);
-        let was = self.partitions.insert(key, Arc::clone(&is));
-        self.tally.apply_change(key, was.as_deref(), Some(&is));
+        let after = Arc::new(registration);
+        let before = self.partitions.insert(key, Arc::clone(&after));
+        self.tally.apply_change(key, before.as_deref(), Some(&after));
     }
 
     fn remove_partitions(&mut self, id: TopicId) {
         let keys: Vec<TopicPartition> = self.partitions.range(partition_key_range(id)).map(|(key, _)| *key).collect();
         for key in keys {
-            let was = self.partitions.remove(&key);
-            self.tally.apply_change(key, was.as_deref(), None);
+            let before = self.partitions.remove(&key);
+            self.tally.apply_change(key, before.as_deref(), None);
         }
     }
 }

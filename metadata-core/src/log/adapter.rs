@@ -25,21 +25,22 @@ const LOAD_RECORDS_MAX: usize = 1024;
 /// Appends that may be unresolved before [`StoreWriter::wait_until_ready`] waits.
 const BATCHES_IN_FLIGHT_MAX: usize = 64;
 
-/// Checks that `leadership` is the log's own, and may act. The claim and the barrier use the same check.
-fn check_leads(leadership: &KraftLeadership, now: &LeaderAndEpoch) -> Result<()> {
-    if now.epoch == leadership.epoch && now.leader == Some(leadership.id) && now.active {
+/// Checks that `leadership` is the log's current one, and that this member is the active leader. The claim and the
+/// barrier use the same check.
+fn check_leads(leadership: &KraftLeadership, current: &LeaderAndEpoch) -> Result<()> {
+    if current.epoch == leadership.epoch && current.leader == Some(leadership.id) && current.active {
         return Ok(());
     }
-    let leader = match now.leader {
+    let leader = match current.leader {
         Some(id) => format!("node {id}"),
         None => "no node".to_owned(),
     };
-    let inactive = if now.active { "" } else { ", and may not act here" };
+    let inactive = if current.active { "" } else { ", and may not act here" };
     Err(Error::not_applied(
         ErrorKind::ControllerFenced,
         format!(
             "node {} claims the log for epoch {}, but the log is in epoch {} led by {}{}; observe the leadership again",
-            leadership.id, leadership.epoch, now.epoch, leader, inactive,
+            leadership.id, leadership.epoch, current.epoch, leader, inactive,
         ),
     ))
 }

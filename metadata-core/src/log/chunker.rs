@@ -11,22 +11,22 @@ use crate::record::{MetadataRecord, VersionedRecord};
 /// is 200; larger appends cost nothing here.)
 pub(crate) const RECORDS_PER_APPEND: usize = 2_000;
 
-/// How many encoded bytes are gathered into one append, as far below the log's limit as `RECORDS_PER_APPEND` is.
+/// How many encoded bytes are gathered into one append. Like `RECORDS_PER_APPEND`, this is far below the log's limit.
 pub(crate) const BYTES_PER_APPEND: usize = 2 << 20;
 
 /// The most encoded bytes of records that belong together: the 8 MiB of Kafka's batches
 /// (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`), less what a batch contains beside its records.
 const GROUP_BYTES_MAX: usize = 7 << 20;
 
-/// Gathers records into appends, none of which exceeds the log's limits in number or bytes, or both sets and removes
-/// SCRAM credentials.
+/// Gathers records into appends. No append exceeds the log's limits on records and bytes, and none both sets and
+/// removes SCRAM credentials.
 ///
 /// A leader can die between two appends. So the records that create or delete a topic, and the configs of one resource,
 /// stay together, unless they alone are too many for an append.
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct AppendChunker {
-    /// Whether appends are filled up to the log's limits.
+    /// Whether appends are filled up to the log's limits, instead of `RECORDS_PER_APPEND` and `BYTES_PER_APPEND`.
     is_packed: bool,
     records: Vec<VersionedRecord>,
     bytes: usize,
@@ -38,8 +38,8 @@ pub struct AppendChunker {
 }
 
 impl AppendChunker {
-    /// Records that were decided on together, in as few appends as possible; none if there are no records. Those with SCRAM
-    /// credentials are transactions: see `isolate_credentials`.
+    /// Splits the records of one decision into as few appends as possible; none if there are no records. An append with
+    /// SCRAM credentials becomes a transaction: see `isolate_credentials`.
     ///
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.
@@ -73,14 +73,15 @@ impl AppendChunker {
             self.current_group_start = (self.records.len(), self.bytes);
         }
 
-        let is_beyond = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
+        let would_exceed = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
         let change = CredentialChange::of(&record);
         let earlier = self.last_credential_change.map(|(earlier, _)| earlier);
         let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
-        let is_full = is_beyond(RECORDS_PER_BATCH_MAX - reserved, GROUP_BYTES_MAX);
-        let has_enough = is_full || !self.is_packed && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND);
+        let is_full = would_exceed(RECORDS_PER_BATCH_MAX - reserved, GROUP_BYTES_MAX);
+        let has_enough = is_full || !self.is_packed && would_exceed(RECORDS_PER_APPEND, BYTES_PER_APPEND);
         let mixes_credential_changes = change.is_some() && earlier.is_some() && change != earlier;
-        let full = if mixes_credential_changes {
+        // Prefer to cut before the current group. A group is only split if it alone reaches the log's limits.
+        let finished = if mixes_credential_changes {
             Some(self.take())
         } else if self.current_group_start.0 > 0 && has_enough {
             Some(self.take_first(self.current_group_start))
@@ -93,7 +94,7 @@ impl AppendChunker {
         self.bytes += bytes;
         self.records.push(record);
         self.last_credential_change = change.map(|change| (change, self.records.len())).or(self.last_credential_change);
-        Ok(full)
+        Ok(finished)
     }
 
     /// The remaining records, to be appended last; empty if there are none.
@@ -101,6 +102,7 @@ impl AppendChunker {
         self.take_first((self.records.len(), self.bytes))
     }
 
+    /// Removes and returns the first `records` records, which take `bytes` bytes.
     fn take_first(&mut self, (records, bytes): (usize, usize)) -> Vec<VersionedRecord> {
         let rest = self.records.split_off(records.min(self.records.len()));
         self.bytes -= bytes;

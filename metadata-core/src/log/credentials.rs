@@ -1,11 +1,12 @@
 //! Keeps changes of SCRAM credentials apart, so that Kafka's brokers apply them correctly.
 //!
-//! A broker applies all the batches that it reads at once as one change, and at its start that is the whole log. If such a
-//! change removes a user while no other is known yet, the broker also loses all users that come later in the order of a hash
-//! table (`ScramDelta.apply`). Usually that is every user of the mechanism, so no client can log in.
+//! A broker applies all the batches that it reads at once as one change, and at its start that is the whole log. If
+//! such a change removes a user while the broker knows no other user yet, the broker also drops all users that follow
+//! it in hash table order (`ScramDelta.apply`). Usually that is every user of the mechanism, so no client can log in.
 //!
-//! But a broker applies what it has read before it begins a transaction (`MetadataBatchLoader.loadBatch`). So each batch with
-//! credentials is a transaction, and either sets or removes them.
+//! However, when a transaction begins, a broker first applies what it has read so far
+//! (`MetadataBatchLoader.loadBatch`). So we write each batch with credentials as a transaction, and never mix setting
+//! and removing them in one batch.
 
 use crate::record::{BeginTransactionRecord, EndTransactionRecord, MetadataRecord, VersionedRecord};
 
@@ -39,7 +40,7 @@ pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord
     }
 }
 
-/// The records as a whole transaction, for one append, which makes brokers apply what came before.
+/// Wraps the records of one append in a transaction, which makes brokers apply everything before it first.
 #[doc(hidden)]
 pub fn in_transaction(name: &str, records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
     let begin = BeginTransactionRecord { name: Some(name.to_owned()), ..Default::default() };

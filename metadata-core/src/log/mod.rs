@@ -40,8 +40,9 @@ pub struct LeaderAndEpoch {
 pub struct AppendRequest {
     /// The epoch that the records were decided under. In any other the append is refused.
     pub epoch: KRaftLeaderEpoch,
-    /// Where the first record must land (inclusive). `None` only in a transaction, whose records get their offsets at
-    /// its End. It may be given with that End, but never with Begin or within the transaction.
+    /// The offset that the first record must get. It is required outside a transaction. The records of a transaction
+    /// get their offsets at its End, so it is optional with the End, and must be `None` with the Begin and the batches
+    /// in between.
     pub expected: Option<Offset>,
     /// The position within a transaction.
     pub txn: TransactionPart,

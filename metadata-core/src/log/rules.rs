@@ -66,13 +66,13 @@ fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Resul
             _ => {}
         }
     }
-    let (sound, rule) = match txn {
+    let (is_valid, rule) = match txn {
         TransactionPart::None => (begins == ends, "a batch outside any transaction has Begin and End or neither"),
         TransactionPart::Begin => (begins && !ends, "a batch that opens a transaction has a Begin and no End"),
         TransactionPart::In => (!begins && !ends, "a batch within a transaction has no Begin and no End"),
         TransactionPart::End { .. } => (!begins && ends, "a batch that closes a transaction has an End and no Begin"),
     };
-    if sound { Ok(()) } else { Err(rule_violation(rule)) }
+    if is_valid { Ok(()) } else { Err(rule_violation(rule)) }
 }
 
 #[cfg(test)]

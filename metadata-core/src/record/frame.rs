@@ -24,7 +24,7 @@ impl RecordKind {
     /// # Errors
     /// The bytes are not a frame of a metadata record.
     pub fn of(bytes: &[u8]) -> Result<Self, DecodeError> {
-        read_frame_header(bytes).map(|front| front.kind)
+        read_frame_header(bytes).map(|frame| frame.kind)
     }
 
     /// Whether [`VersionedRecord::decode`] knows this type in this version.
@@ -99,10 +99,11 @@ impl VersionedRecord {
 
     /// Reads a whole value, and requires that no bytes are left.
     ///
-    /// Stricter than Kafka 3.9 where that is lenient by accident: it refuses an unknown record version, tags out of
-    /// order, a tagged field that does not fill its size, bad UTF-8, and integers with surplus bits. As lenient as
-    /// Kafka with integers in more bytes than necessary, booleans other than 0 and 1 (true), and tagged fields that are
-    /// written although they have their default value.
+    /// This is stricter than Kafka 3.9 where Kafka is lenient by accident. It refuses an unknown record version, tags
+    /// out of order, a tagged field that does not fill its size, bad UTF-8, and integers with surplus bits.
+    ///
+    /// Like Kafka, it accepts integers in more bytes than necessary, booleans other than 0 and 1 (as true), and tagged
+    /// fields that are written although they have their default value.
     ///
     /// # Errors
     /// The bytes are not exactly one metadata record. The error tells where and why.

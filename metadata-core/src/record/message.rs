@@ -1,5 +1,5 @@
-//! What all records have in common: a name, versions, a body. The generated code lists the records; the macros here
-//! implement these for them.
+//! What all records have in common: a name, versions, and a body. The generated code lists the records, and calls the
+//! macros here for each of them.
 
 use std::ops::RangeInclusive;
 

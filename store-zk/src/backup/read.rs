@@ -26,7 +26,7 @@ pub async fn read_backup(connector: &dyn ZkConnector, origin: BackupOrigin) -> R
     Ok(read(connector, origin, 1, AccessListMode::Read).await?.0)
 }
 
-/// The same without access lists, for callers that don't need them: each list takes a request of its own.
+/// Like [`read_backup`], but without access lists. That is faster, because each list takes a request of its own.
 ///
 /// # Errors
 /// As [`read_backup`].
@@ -34,8 +34,8 @@ pub async fn read_backup_without_lists(connector: &dyn ZkConnector, origin: Back
     Ok(read(connector, origin, 1, AccessListMode::LeftOut).await?.0)
 }
 
-/// Reads everything repeatedly, at most three times, until two readings in a row are the same, so that all znodes
-/// are from one moment. Returns what still changed between the last two readings, in the order of paths.
+/// Reads everything repeatedly, at most three times, until two reads in a row are the same, so that all znodes are from
+/// one moment. Also returns the sorted paths that still changed between the last two reads.
 ///
 /// # Errors
 /// As [`read_backup`].
@@ -62,12 +62,12 @@ async fn read(
 
     let roots = || ROOTS.iter().map(|root| (*root).to_owned()).collect();
     let mut nodes = reader.walk_with_stats(roots(), |_| true).await?;
-    let mut moved = Vec::new();
+    let mut changed_paths = Vec::new();
     for _ in 1..reads_max {
-        let again = reader.walk_with_stats(roots(), |_| true).await?;
-        moved = differing(&nodes, &again);
-        nodes = again;
-        if moved.is_empty() {
+        let reread = reader.walk_with_stats(roots(), |_| true).await?;
+        changed_paths = differing(&nodes, &reread);
+        nodes = reread;
+        if changed_paths.is_empty() {
             break;
         }
     }
@@ -83,9 +83,10 @@ async fn read(
     if let Err(error) = session.close().await {
         tracing::debug!("the session of a backup was not closed: {error}");
     }
-    Ok((ZkBackup { origin, znodes }, moved))
+    Ok((ZkBackup { origin, znodes }, changed_paths))
 }
 
+/// The sorted paths of the znodes that were created, changed or deleted between two reads.
 fn differing(before: &BTreeMap<String, NodeData>, after: &BTreeMap<String, NodeData>) -> Vec<String> {
     let gone = before.keys().filter(|path| !after.contains_key(*path));
     let changed = after.iter().filter(|(path, node)| before.get(*path).is_none_or(|known| known.stat != node.stat));
@@ -111,12 +112,12 @@ pub(crate) async fn for_each_acl<N>(
 ) -> Result<()> {
     let mut nodes = nodes.into_iter();
     loop {
-        let some: Vec<_> = nodes.by_ref().take(LISTS_IN_FLIGHT_MAX).collect();
-        if some.is_empty() {
+        let chunk: Vec<_> = nodes.by_ref().take(LISTS_IN_FLIGHT_MAX).collect();
+        if chunk.is_empty() {
             return Ok(());
         }
-        let lists: Vec<_> = some.iter().map(|(path, _)| session.get_acl(path)).collect();
-        for ((path, node), list) in some.into_iter().zip(lists) {
+        let lists: Vec<_> = chunk.iter().map(|(path, _)| session.get_acl(path)).collect();
+        for ((path, node), list) in chunk.into_iter().zip(lists) {
             match list.await {
                 Ok((acl, _)) => take(path, node, acl),
                 Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}

@@ -5,7 +5,7 @@
 //!
 //! | znode | exists | missing |
 //! | --- | --- | --- |
-//! | of a session, a notification, a request to the controller, `/controller`, `/migration` | left | left |
+//! | an ephemeral znode, a notification, a request to the controller, `/controller`, `/migration` | left | left |
 //! | the mark of a topic that is being deleted | left | created, unless the topic exists |
 //! | `/controller_epoch` | set if it is lower | created |
 //! | a partition, its state | left; set if its topic is replaced by one with another id | created if the existing topic has this partition on these brokers |
@@ -39,9 +39,10 @@ const NAMED_MAX: usize = 5;
 pub struct RestorePlan {
     /// The operations. Each set expects the version that was read.
     pub ops: Vec<ZkOp>,
-    /// What these operations take away, and which access they restore, one sentence each.
+    /// One sentence for each thing that these operations discard, and one for the credentials and ACLs that they make
+    /// valid again.
     pub warnings: Vec<String>,
-    /// What was requested and stays as it is, although the backup differs.
+    /// The requested znodes that are not restored, although they differ from the backup.
     pub left: Vec<SkippedZnode>,
 }
 
@@ -59,8 +60,8 @@ pub struct SkippedZnode {
 pub enum SkipReason {
     /// It exists. It is replaced only if it is named explicitly.
     AlreadyExists,
-    /// It exists, and an older one would do harm: a partition's state, the last block of producer ids, the controller's
-    /// epoch.
+    /// It exists, and going back to an older value would do harm. This applies to a partition's state, the last block
+    /// of producer ids, and the controller epoch.
     MustNotRegress,
     /// It was only valid at the time: it belonged to a session, or was a notification or a request to the controller.
     Transient,
@@ -81,11 +82,11 @@ enum RestoreStep {
 pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> RestorePlan {
     let inputs = RestoreInputs { backup, present, named: paths };
     let mut restoration = RestorePlan::default();
-    let mut access = Vec::new();
-    let mut replaced = Vec::new();
+    let mut access_paths = Vec::new();
+    let mut topic_replacements = Vec::new();
     for path in inputs.select_paths() {
-        let Some(kept) = backup.znodes.get(path) else { continue };
-        let op = match inputs.step(path, kept) {
+        let Some(saved) = backup.znodes.get(path) else { continue };
+        let op = match inputs.step(path, saved) {
             RestoreStep::Write(op) => op,
             RestoreStep::Same => continue,
             RestoreStep::Leave(why) => {
@@ -98,23 +99,23 @@ pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> 
         if let Some(existing) = existing
             && let ZnodeKind::Topic(topic) = ZnodeKind::of(path)
         {
-            restoration.warnings.extend(losses(topic, kept, existing));
-            replaced.push(op);
+            restoration.warnings.extend(losses(topic, saved, existing));
+            topic_replacements.push(op);
             continue;
         }
-        if existing.is_none() && gives_access(path, kept) {
-            access.push(path.to_owned());
+        if existing.is_none() && gives_access(path, saved) {
+            access_paths.push(path.to_owned());
         }
         restoration.ops.push(op);
     }
 
-    // After the states of their partitions, because a restore that was interrupted must still see that the states
-    // belong to another topic.
-    restoration.ops.extend(replaced);
-    if !access.is_empty() {
+    // Topics are replaced last, after the states of their partitions. If the restore is interrupted, the next one then
+    // still sees that the topic ids differ, and replaces the remaining states.
+    restoration.ops.extend(topic_replacements);
+    if !access_paths.is_empty() {
         restoration.warnings.push(format!(
             "SCRAM credentials, ACLs or delegation tokens from the backup are valid again, including any that were revoked since then: {}",
-            name_some(&access)
+            name_some(&access_paths)
         ));
     }
     restoration
@@ -154,32 +155,32 @@ impl RestoreInputs<'_> {
         wanted
     }
 
-    fn step(&self, path: &str, kept: &BackupZnode) -> RestoreStep {
-        let place = ZnodeKind::of(path);
+    fn step(&self, path: &str, saved: &BackupZnode) -> RestoreStep {
+        let kind = ZnodeKind::of(path);
         let present = self.present.znodes.get(path);
-        if present.is_some_and(|present| present.data == kept.data) {
+        if present.is_some_and(|present| present.data == saved.data) {
             return RestoreStep::Same;
         }
 
-        let is_over = match place.family() {
+        let is_transient = match kind.family() {
             ZnodeFamily::Notifications
             | ZnodeFamily::BrokerEvents
             | ZnodeFamily::AdminRequests
             | ZnodeFamily::Migration => true,
             // Otherwise a topic that was created again under the same name would be deleted.
-            ZnodeFamily::PendingDeletions => match place {
+            ZnodeFamily::PendingDeletions => match kind {
                 ZnodeKind::PendingDeletion(topic) => self.present.znodes.contains_key(&path::topic(topic)),
                 _ => false,
             },
             // A KRaft controller's registration is permanent, and would keep the brokers from electing one.
-            _ => kept.ephemeral || place == ZnodeKind::Controller,
+            _ => saved.ephemeral || kind == ZnodeKind::Controller,
         };
-        if is_over {
+        if is_transient {
             return RestoreStep::Leave(SkipReason::Transient);
         }
 
         let Some(present) = present else {
-            return match place {
+            return match kind {
                 ZnodeKind::Partition(topic, partition) | ZnodeKind::PartitionState(topic, partition)
                     if !self.has_partition(topic, partition) =>
                 {
@@ -187,23 +188,23 @@ impl RestoreInputs<'_> {
                 }
                 _ => RestoreStep::Write(ZkOp::Create {
                     path: path.to_owned(),
-                    data: kept.data.clone(),
-                    acl: kept.acl.clone(),
+                    data: saved.data.clone(),
+                    acl: saved.acl.clone(),
                     mode: CreateMode::Persistent,
                 }),
             };
         };
 
-        let (is_set, why) = match place {
+        let (must_overwrite, why) = match kind {
             ZnodeKind::ControllerEpoch => {
-                (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), SkipReason::MustNotRegress)
+                (decode_epoch(&present.data).ok() < decode_epoch(&saved.data).ok(), SkipReason::MustNotRegress)
             }
             ZnodeKind::PartitionState(topic, _) => (self.replaces_topic_id(topic), SkipReason::MustNotRegress),
             ZnodeKind::ProducerIds => (false, SkipReason::MustNotRegress),
             _ => (self.is_named(path), SkipReason::AlreadyExists),
         };
-        if is_set {
-            RestoreStep::Write(ZkOp::set_data(path, kept.data.clone(), ZkVersion(present.version)))
+        if must_overwrite {
+            RestoreStep::Write(ZkOp::set_data(path, saved.data.clone(), ZkVersion(present.version)))
         } else {
             RestoreStep::Leave(why)
         }
@@ -216,21 +217,21 @@ impl RestoreInputs<'_> {
     /// A topic in the backup and in ZooKeeper, if the two differ and can be read.
     fn topics(&self, topic: &str) -> Option<(TopicZnode, TopicZnode)> {
         let path = path::topic(topic);
-        let kept = self.backup.znodes.get(&path)?;
+        let saved = self.backup.znodes.get(&path)?;
         let present = self.present.znodes.get(&path)?;
-        if kept.data == present.data {
+        if saved.data == present.data {
             return None;
         }
-        let kept = TopicZnode::decode(&kept.data).ok()?;
+        let saved = TopicZnode::decode(&saved.data).ok()?;
         let present = TopicZnode::decode(&present.data).ok()?;
-        Some((kept, present))
+        Some((saved, present))
     }
 
     /// Whether an existing topic is replaced by one with another id. The states of its partitions are then replaced
     /// too.
     fn replaces_topic_id(&self, topic: &str) -> bool {
         self.is_named(&path::topic(topic))
-            && self.topics(topic).is_some_and(|(kept, present)| has_different_id(&kept, &present))
+            && self.topics(topic).is_some_and(|(saved, present)| has_different_id(&saved, &present))
     }
 
     /// Whether the restored topic can use the backup's state of this partition.
@@ -238,8 +239,8 @@ impl RestoreInputs<'_> {
         if self.is_named(&path::topic(topic)) {
             return true;
         }
-        let Some((kept, present)) = self.topics(topic) else { return true };
-        if has_different_id(&kept, &present) {
+        let Some((saved, present)) = self.topics(topic) else { return true };
+        if has_different_id(&saved, &present) {
             return false;
         }
         let Some(assigned) = present.partitions.get(&partition) else { return false };
@@ -250,19 +251,19 @@ impl RestoreInputs<'_> {
 }
 
 /// Whether two topics of the same name are different ones. An old tool may have removed the id.
-fn has_different_id(kept: &TopicZnode, present: &TopicZnode) -> bool {
-    kept.topic_id.is_some() && present.topic_id.is_some() && kept.topic_id != present.topic_id
+fn has_different_id(saved: &TopicZnode, present: &TopicZnode) -> bool {
+    saved.topic_id.is_some() && present.topic_id.is_some() && saved.topic_id != present.topic_id
 }
 
 /// What a topic loses when an older version of it is restored.
-fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> {
+fn losses(name: &str, saved: &BackupZnode, present: &BackupZnode) -> Vec<String> {
     let unknown =
         || vec![format!("topic {name} is replaced, and what it loses is unknown because its znode can't be read")];
-    let Ok(kept) = TopicZnode::decode(&kept.data) else { return unknown() };
+    let Ok(saved) = TopicZnode::decode(&saved.data) else { return unknown() };
     let Ok(present) = TopicZnode::decode(&present.data) else { return unknown() };
 
     let mut losses = Vec::new();
-    match (kept.topic_id, present.topic_id) {
+    match (saved.topic_id, present.topic_id) {
         (Some(old), Some(id)) if old != id => losses.push(format!(
             "topic {name} loses its id {id} and gets {old} back: brokers won't serve the data that they have under {id}"
         )),
@@ -275,7 +276,7 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
     let mut gone = Vec::new();
     let mut moved = Vec::new();
     for (partition, assigned) in &present.partitions {
-        match kept.partitions.get(partition) {
+        match saved.partitions.get(partition) {
             None => gone.push(partition.to_string()),
             Some(old) if old.replicas.iter().any(|broker| !assigned.replicas.contains(broker)) => {
                 moved.push(partition.to_string());
@@ -300,10 +301,10 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
 }
 
 /// Whether this restores a user's access.
-fn gives_access(path: &str, kept: &BackupZnode) -> bool {
+fn gives_access(path: &str, saved: &BackupZnode) -> bool {
     match ZnodeKind::of(path) {
         ZnodeKind::Acl(..) | ZnodeKind::Token(_) => true,
-        ZnodeKind::User(_) => ConfigZnode::decode(Some(&kept.data))
+        ZnodeKind::User(_) => ConfigZnode::decode(Some(&saved.data))
             .is_ok_and(|ConfigZnode(config)| config.keys().any(|key| scram::mechanism_code(key).is_some())),
         _ => false,
     }
@@ -314,7 +315,7 @@ fn name_some(all: &[String]) -> String {
 }
 
 impl RestorePlan {
-    /// Writes the operations in requests of some hundred each. If one fails, the earlier ones stay applied, and a new
+    /// Writes the operations, a few hundred per request. If a request fails, the earlier ones stay applied, and a new
     /// plan continues from there.
     ///
     /// # Errors
@@ -324,12 +325,12 @@ impl RestorePlan {
         let mut request = Vec::new();
         let mut size = MULTI_FRAME_OVERHEAD;
         for op in self.ops {
-            let more = op.wire_size(chroot);
-            if !request.is_empty() && (request.len() == OPS_PER_REQUEST || size + more > REQUEST_SIZE_MAX_DEFAULT) {
+            let op_size = op.wire_size(chroot);
+            if !request.is_empty() && (request.len() == OPS_PER_REQUEST || size + op_size > REQUEST_SIZE_MAX_DEFAULT) {
                 session.multi(std::mem::take(&mut request)).await?;
                 size = MULTI_FRAME_OVERHEAD;
             }
-            size += more;
+            size += op_size;
             request.push(op);
         }
         if request.is_empty() { Ok(()) } else { session.multi(request).await.map(drop) }

@@ -1,4 +1,5 @@
-//! The only task that issues requests, in the order of submission, on one session.
+//! The task that runs the write chain. It alone sends the chain's requests, on one session and in the order of
+//! submission, because ZooKeeper keeps the order only within a session.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -32,7 +33,7 @@ use crate::open_rechecks::OpenRechecks;
 use crate::read::{BulkReader, ReadCounters};
 use crate::restore_detection::RestoreFlags;
 
-/// What the chain needs to know.
+/// The chain's settings, and the state that it shares with the store.
 #[derive(Clone)]
 pub(crate) struct ActorOptions {
     pub(crate) secret: Option<PasswordSecret>,
@@ -42,19 +43,20 @@ pub(crate) struct ActorOptions {
     pub(crate) counters: Arc<ReadCounters>,
     /// Counts writes by other clients that conflicted with ours.
     pub(crate) foreign_writes: Arc<AtomicU64>,
-    /// Publishes what is too large to be sent.
+    /// Where the chain publishes the entities that are too large for a ZooKeeper request.
     pub(crate) oversized_entities: Arc<Mutex<Vec<UnrepresentableEntity>>>,
-    /// Publishes what brokers have written and the log can't hold.
+    /// Where the chain publishes the settings that brokers have written and the log can't hold.
     pub(crate) held_back: Arc<Mutex<Vec<ImportProblem>>>,
-    /// The comparisons that need the settings as they were read for the log.
+    /// The rechecks under way. Each gets a copy of the settings that the chain reads for the log.
     pub(crate) rechecks: Arc<OpenRechecks>,
-    /// Whether ZooKeeper was loaded since the claim that was made in order to copy it.
+    /// Whether the store has loaded ZooKeeper's content since the last claim.
     pub(crate) loaded: Arc<AtomicBool>,
     /// Whether the claim overruled another controller, whose partitions the log has to take over.
     pub(crate) overrules: bool,
+    /// Whether a full sync may go on at a disputed partition: see `ZkStoreOptions::accepts_loss`.
     pub(crate) accepts_loss: bool,
     pub(crate) restore: Arc<RestoreFlags>,
-    /// Signals that brokers may have written settings, if ZooKeeper decides the settings.
+    /// Signals that brokers may have written settings. `None` unless ZooKeeper has the authority over the settings.
     pub(crate) settings_changed: Option<Arc<Notify>>,
     /// Returns the current time.
     pub(crate) now: fn() -> TimestampMs,
@@ -76,7 +78,7 @@ pub(super) struct OpCursor {
     pub(super) op: u32,
 }
 
-/// The chain under one claim.
+/// The state of the write chain, for one leader of the quorum.
 pub(super) struct ChainActor {
     pub(super) connector: Arc<dyn ZkConnector>,
     pub(super) claimant: RoleClaimant,
@@ -91,15 +93,16 @@ pub(super) struct ChainActor {
     pub(super) queue: VecDeque<QueuedBatch>,
     pub(super) cursor: OpCursor,
     pub(super) brokers: BrokerPresenceWatch,
-    /// Runs only while ZooKeeper is in sync, because a full sync needs the marks of the topics that a copy has left out.
+    /// Renames the marks in `/admin/delete_topics`. It runs only while ZooKeeper is in sync, because the copy skips
+    /// marked topics, and the full sync after it still needs their marks.
     pub(super) deletion_marks: Option<DeletionMarkWatch>,
-    /// Entities with something too large to be sent, so that ZooKeeper has an older state of them or nothing. While
-    /// there are any, the marker says that a sync is running, because a successor doesn't know about them.
+    /// The entities that have a znode too large to be sent, so that they are outdated or missing in ZooKeeper. While
+    /// there are any, the marker says that a sync is running, because the next leader doesn't know which ones they are.
     pub(super) oversized_entities: HashSet<ProjectedEntity>,
     pub(super) settled_partitions: SettledPartitions,
     /// The version of the producer id block that our next one replaces, if it is known.
     pub(super) producer_ids_version: Option<ZkVersion>,
-    /// The settings that brokers write too, if they do.
+    /// What is known about the settings that brokers write too; `None` if brokers don't write settings.
     pub(super) shared_settings: Option<SharedSettingsState>,
     /// How many connections were lost since a multi was last known to be applied.
     pub(super) connection_losses: u32,
@@ -189,7 +192,8 @@ impl ChainActor {
         self.settle_all().await;
     }
 
-    /// Publishes what ZooKeeper has confirmed.
+    /// Raises the watermark to what ZooKeeper has confirmed, and tells the store whether ZooKeeper was restored from a
+    /// backup.
     fn publish(&self) {
         let end_offset = self.window.confirmed().marker.position.end_offset;
         self.claimant.watermark.send_if_modified(|known| ZkWatermark { epoch: self.zk.epoch, end_offset }.raise(known));
@@ -198,6 +202,7 @@ impl ChainActor {
         }
     }
 
+    /// Keeps the watch on deletion marks running while ZooKeeper is in sync, and drops it otherwise.
     fn watch_deletion_marks(&mut self) {
         let running = self.deletion_marks.take();
         let start = || {
@@ -208,7 +213,7 @@ impl ChainActor {
         }
     }
 
-    /// Whether the chain runs, and owes no full sync.
+    /// Whether the chain is running and needs no full sync.
     pub(super) fn is_in_sync(&self) -> bool {
         self.stopped.is_none() && self.follow_up == ClaimFollowUp::Resume
     }
@@ -285,6 +290,7 @@ impl ChainActor {
         }
     }
 
+    /// Queues a batch, or refuses it if it can't follow what is already queued or in ZooKeeper.
     fn submit(
         &mut self,
         batch: MetadataBatch,
@@ -325,7 +331,8 @@ impl ChainActor {
         }
     }
 
-    /// Whether the batch ends where one that a predecessor left half written would have ended. True if there is none.
+    /// If an earlier leader left a batch half written, checks that `batch` has the same end. True if there is nothing
+    /// to continue.
     fn matches_partial_batch(&self, batch: &MetadataBatch) -> bool {
         if !self.queue.is_empty() {
             return true;
@@ -394,8 +401,9 @@ impl ChainActor {
         }
     }
 
-    /// Plans the batch at the cursor, unless it has a plan. Whether the plan contains notifications is decided now, or
-    /// was decided by the controller that began the batch.
+    /// Plans the batch at the cursor, unless it already has a plan. The plan includes change notifications if a broker
+    /// is in `/brokers/ids`. A half-written batch keeps the choice that the marker records, so that its ops keep their
+    /// indices.
     fn plan_at_cursor(&mut self) {
         let notify = match self.partial_batch_state() {
             Some(begun) if self.cursor.batch == 0 => begun.notify,
@@ -441,8 +449,8 @@ impl ChainActor {
         if self.oversized_entities.is_empty() { SyncState::Done } else { SyncState::Running }
     }
 
-    /// The marker's sync state while a full sync is owed. A successor must know if that sync overrules another
-    /// controller.
+    /// The marker's sync state while a full sync is still needed. It tells the next leader whether that sync overrules
+    /// another controller.
     pub(super) fn owed_sync_state(&self) -> SyncState {
         if self.options.overrules { SyncState::Overruling } else { SyncState::Running }
     }
@@ -518,6 +526,7 @@ impl ChainActor {
         Ok(false)
     }
 
+    /// Waits until every batch is settled, checks that the claim still holds, and returns ZooKeeper's position.
     pub(super) async fn barrier(&mut self) -> Result<Position> {
         loop {
             self.settle_all().await;
@@ -554,7 +563,7 @@ impl ChainActor {
         }
     }
 
-    /// Clears those doubts, because the confirmed marker shows what was applied.
+    /// Undoes [`Self::mark_in_doubt`] once the confirmed marker shows what was applied, and moves the cursor there.
     pub(super) fn clear_doubts(&mut self) {
         for queued in &mut self.queue {
             queued.in_doubt = false;

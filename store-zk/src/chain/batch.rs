@@ -38,8 +38,8 @@ pub(super) struct BatchPlan {
     /// Entities that were left out of ZooKeeper and now fit again. Before the first multi is sent, their ops are
     /// replaced by ops that write them completely.
     pub(super) to_repair: Vec<ProjectedEntity>,
-    /// Whether that was done. Such a plan can't be reproduced, so the marker says that a sync is running until all of
-    /// it is applied.
+    /// Whether ops were replaced for `to_repair`. The next leader can't reproduce such a plan, so the marker says that
+    /// a sync is running until all of it is applied.
     pub(super) repaired: bool,
 }
 
@@ -83,7 +83,7 @@ impl QueuedBatch {
 }
 
 impl BatchPlan {
-    /// `withheld` contains the ops that must not be sent from the start.
+    /// `withheld` has the ops that are known in advance not to be sent as planned, by index.
     pub(super) fn new(ops: Vec<PlannedOp>, notify: bool, withheld: BTreeMap<u32, OpReplacement>) -> Self {
         Self { ops, notify, replanned: withheld, to_repair: Vec::new(), repaired: false }
     }
@@ -151,8 +151,9 @@ impl BatchPlan {
     }
 }
 
-/// Converts an op for the client. It has no expected version of its znode, because the chain's checks fence the multi
-/// as a whole. Only writes of the producer id block get one, afterwards: see `expect_producer_ids`.
+/// Converts a planned op to an op of the ZooKeeper client. The op expects no version of its znode, because the chain's
+/// checks fence the multi as a whole. The exception is the producer id block, whose version `expect_producer_ids` adds
+/// later.
 pub(super) fn zk_op(op: &ZnodeOp) -> ZkOp {
     match op {
         ZnodeOp::Create { path, data, mode, access } => ZkOp::Create {

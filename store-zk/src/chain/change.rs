@@ -1,4 +1,5 @@
-//! How a client of the log changes settings that brokers write too: in ZooKeeper first, on top of its current content.
+//! Changes settings that brokers write too, on behalf of a client of the controller. The change goes to ZooKeeper
+//! first, on top of the current content there.
 //!
 //! 1. The znodes are read. If they differ from the log, nothing is written: the log takes over the difference and
 //!    decides again.
@@ -6,10 +7,10 @@
 //! 3. They are read again. If a broker has undone something meanwhile, it is written again; otherwise the change is
 //!    complete.
 //!
-//! Brokers write back a whole znode as they read it a moment ago, whatever its version is now. For example, a password
-//! that was removed may come back with a quota change. From 3.7 on they check that `/controller` has not changed since
-//! they read it, so each of these multis sets `/controller` to its present content. For older brokers there is a pause
-//! before the last read.
+//! Step 3 is needed because a broker reads a whole znode, changes it, and writes it back without checking its version.
+//! For example, a password that we have just removed may come back with a quota change. From 3.7 on, brokers check that
+//! `/controller` has not changed since they read it. So each of our multis sets `/controller` to its present content,
+//! which raises its version and makes such a write fail. For older brokers we pause before the last read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,8 +37,9 @@ use crate::error::malformed;
 /// How many times a change is written again because other clients write there too.
 const ROUNDS_MAX: u32 = 50;
 
-/// How long a broker may take between reading a znode and writing it back. With brokers of 3.9.2 a change was undone
-/// after 6 ms at most; when the second read came 5 ms later, none of 170 changes was undone after it.
+/// The pause before a change is read again, which gives a broker time to write back what it had read before the change.
+/// With brokers of 3.9.2 a change was undone after 6 ms at most. With this pause, none of 170 changes was undone after
+/// the second read.
 const READ_AGAIN_AFTER: Duration = Duration::from_millis(5);
 
 /// Where a change stands after a round.
@@ -64,7 +66,8 @@ type PlannedEdits = BTreeMap<String, PlannedEdit>;
 type CurrentZnodes = BTreeMap<String, Option<Znode>>;
 
 impl ChainActor {
-    /// Changes settings from `before` to `after`, or returns what a log at `before` lacks.
+    /// Changes the settings from `before` to `after`, and returns no records. If ZooKeeper differs from `before` in
+    /// those settings, writes nothing, and returns the records that the log lacks.
     pub(super) async fn change(
         &mut self,
         before: &MetadataImage,
@@ -125,6 +128,8 @@ impl ChainActor {
         Ok(edits)
     }
 
+    /// Reads the znodes of the change, and writes those that don't have it yet. Sets `sent` once any part of the change
+    /// may be in ZooKeeper.
     async fn run_round(
         &mut self,
         before: &MetadataImage,
@@ -155,6 +160,7 @@ impl ChainActor {
             return Ok(RoundOutcome::Applied);
         }
 
+        // Each multi rewrites `/controller` unchanged, to fence brokers that are about to write back an older read.
         let mut controller = found.get(path::CONTROLLER).cloned().flatten();
         for ops in self.pack_into_multis(groups, controller.as_ref())? {
             let fence = controller.as_mut().map(|znode| {
@@ -176,9 +182,9 @@ impl ChainActor {
         Ok(RoundOutcome::Sent)
     }
 
-    /// Takes the next answer and returns whether it was a success. If it was not, the window is empty afterwards, and
-    /// ZooKeeper must be read to find out what happened to the change, unless none of it was `sent` in a way that could
-    /// have been applied.
+    /// Waits for the answer to the oldest multi, and returns whether it succeeded. Sets `sent` unless it is certain
+    /// that nothing was applied. After a failure the window is empty, and the next round must read ZooKeeper to find
+    /// out what is left to do.
     ///
     /// # Errors
     /// `Invalid`: ZooKeeper refuses to write a znode of the change because it belongs to another user. The chain goes
@@ -218,7 +224,7 @@ impl ChainActor {
         ZnodeKind::of(path).has_properties() || self.shared_settings.as_ref().is_some_and(is_missing)
     }
 
-    /// What the znodes of a change contain and the log lacks.
+    /// The records that the log lacks, going by the current content of the znodes that the change touches.
     fn records_missing_from_log(
         &self,
         before: &MetadataImage,
@@ -237,13 +243,15 @@ impl ChainActor {
         held_back::diff_foreign_change(&from, &there.collect(), &from, before, &self.import_context(before)).records
     }
 
-    /// The operations that make the change where it is missing, grouped by znode.
+    /// The operations for each znode that doesn't have the change yet. Each group creates missing parents, writes the
+    /// znode, and notifies the brokers.
     fn rewrites(&self, edits: &PlannedEdits, found: &CurrentZnodes, sent: bool) -> Result<Vec<Vec<ZkOp>>> {
         let acl = |path: &str| super::acl_of(path, self.options.secure);
         let mut groups = Vec::new();
         let mut made = BTreeSet::new();
         for (path, PlannedEdit { edit, before, after }) in edits {
             let there = found.get(path).and_then(Option::as_ref);
+            // The three values are the znode in ZooKeeper, and the log's content for it before and after the change.
             let rewrite = match (there, before, after) {
                 (None, Some(_), Some(after)) if self.is_lost(path) => Some(ZnodeRewrite::To(after.clone())),
                 // A broker has removed it since this change was made, and the log will learn of that.
@@ -326,8 +334,8 @@ impl ChainActor {
     }
 }
 
-/// The parents that must exist before a znode is created, other than those that exist in every cluster that was ever in
-/// sync.
+/// The parents that may have to be created before the znode at `path`. Containers are not included, because a full sync
+/// has created them.
 fn parents(path: &str) -> Vec<String> {
     match ZnodeKind::of(path) {
         ZnodeKind::UserClient(user, _) => vec![path::user(user), path::user_clients(user)],

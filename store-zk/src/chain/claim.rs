@@ -36,16 +36,17 @@ pub(crate) struct RoleClaimant {
     pub(crate) voters: BTreeSet<NodeId>,
     /// Whether new znodes get access lists (`zookeeper.set.acl`).
     pub(crate) secure: bool,
-    /// Who decides the settings in ZooKeeper, from the copy on. If ZooKeeper does, brokers take us for one of them.
+    /// Whether the log or ZooKeeper has the authority over the settings, from the copy on. If ZooKeeper has,
+    /// `/controller` is written so that brokers take us for a controller in ZooKeeper mode.
     pub(crate) settings: SettingsAuthority,
     pub(crate) registration: ControllerZnodeRegistration,
-    /// The most that ZooKeeper has confirmed to this quorum.
+    /// The highest epoch and position that ZooKeeper has confirmed to this quorum.
     pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
 }
 
 impl RoleClaimant {
-    /// The plan, and the claimant with the settings that apply. The copy fixes who decides the settings; afterwards
-    /// this controller's own configuration no longer counts.
+    /// Decides the claim. Returns the plan, and a copy of this claimant with the authority over the settings that
+    /// applies. This controller's own configuration counts only for the copy; afterwards the marker's value does.
     fn decide(&self, facts: &ClaimZnodes, expected: &ExpectedContent) -> Result<(ClaimPlan, Self), ClaimRefusal> {
         let Self { leadership, quorum, voters, .. } = self;
         let settings = facts.settings().unwrap_or(self.settings);
@@ -90,7 +91,8 @@ pub(crate) async fn claim(
     // Before the first claim there is no version to check, so `sync` is the barrier.
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the claim", error))?;
     for _ in 0..ROUNDS_MAX {
-        // Read first, because another leader may raise it at any time, and then ZooKeeper would seem to be behind it.
+        // Read the watermark before the znodes. Another leader may raise it at any time, and ZooKeeper would then
+        // wrongly seem to be behind it.
         let confirmed = *claimant.watermark.borrow();
         let facts = observe(session).await?;
         let (mut plan, claimant) = claimant.decide(&facts, expected)?;
@@ -102,7 +104,8 @@ pub(crate) async fn claim(
         let present = facts.marker.as_ref().map(|(marker, _)| marker);
         let restored = facts.is_marked_restored()
             || is_behind_watermark(confirmed, plan.controller_epoch.epoch, present, expected);
-        // Brokers refuse requests with a lower epoch than they have seen.
+        // After a restore from a backup, continue above the highest epoch that was ever confirmed, because brokers
+        // refuse requests with a lower epoch than they have seen.
         let confirmed_epoch = confirmed.map(|watermark| watermark.epoch).unwrap_or_default();
         plan.controller_epoch.epoch = plan.controller_epoch.epoch.max(confirmed_epoch);
 
@@ -165,10 +168,12 @@ pub(crate) async fn observe(session: &Arc<dyn ZkSession>) -> Result<ClaimZnodes>
 /// How many times the three znodes are read if the controller changes each time.
 const DECISIVE_READS_MAX: usize = 5;
 
-/// The raw content of the three znodes by path, as they were at one moment. An old server reads them one by one, so the two that
-/// seldom change are read again after the marker.
+/// The raw content of the three znodes by path, as they were at one moment. An old server reads them one by one, so
+/// `/controller` and `/controller_epoch` are read again after the marker, and must be unchanged.
 pub(crate) async fn read_claim_znodes(session: &Arc<dyn ZkSession>) -> Result<BTreeMap<&'static str, NodeData>> {
     let paths = [path::CONTROLLER_EPOCH, path::CONTROLLER, path::MIGRATION];
+    // The order is epoch, controller, marker, controller, epoch. So if nothing has changed, the answers are the same
+    // forwards and backwards.
     let reads = paths.iter().chain(paths[..2].iter().rev()).map(|&path| ZkRead::Data(path.to_owned()));
     let failed = |error| zk_error("read of the controller znodes", error);
     for _ in 0..DECISIVE_READS_MAX {
@@ -194,7 +199,7 @@ fn malformed_at(path: &'static str) -> impl Fn(MalformedData) -> Error {
 }
 
 impl ClaimZnodes {
-    /// Who decides the settings, according to the marker; `None` if the marker doesn't contain it.
+    /// Who has the authority over the settings, according to the marker; `None` if the marker doesn't say.
     pub(crate) fn settings(&self) -> Option<SettingsAuthority> {
         let (marker, _) = self.marker.as_ref()?;
         SettingsAuthority::from_projection_version(marker.chain.as_ref()?.projection)
@@ -269,8 +274,8 @@ fn marker_facts(marker: &MigrationMarker, zk_version: ZkVersion) -> MarkerFacts 
     }
 }
 
-/// The marker as the claim writes it: the position stays, the version of `/controller_epoch` is updated, and whatever
-/// can't be resumed is marked as such.
+/// The marker as the claim writes it. It keeps the position, and has the new version of `/controller_epoch`. A batch in
+/// progress is kept only if the claim resumes; otherwise the sync state says what has to follow.
 fn claimed_marker(
     claimant: &RoleClaimant,
     plan: &ClaimPlan,
@@ -280,6 +285,7 @@ fn claimed_marker(
 ) -> MigrationMarker {
     let chain = present.and_then(|marker| marker.chain.as_ref());
     let resumed = if plan.next == ClaimFollowUp::Resume { chain } else { None };
+    // If we create the marker although the copy is done, the original marker was deleted.
     let recreated = match chain {
         Some(chain) => chain.recreated,
         None => plan.next != ClaimFollowUp::Copy,
@@ -310,8 +316,8 @@ fn claimed_marker(
     }
 }
 
-/// When the claimant's epoch began, according to its log, or according to its own earlier claim in this epoch: a chain
-/// that claims again only knows the part of the log that it has written.
+/// When the claimant's epoch began, according to its log. Falls back on the marker of its earlier claim in this epoch,
+/// because a chain that claims again knows only the part of the log that it has written.
 fn epoch_began(
     claimant: &RoleClaimant,
     present: Option<&MigrationMarker>,
@@ -371,6 +377,7 @@ fn claim_ops(
     ops
 }
 
+/// The state after the claim's multi has succeeded.
 fn held(claimant: &RoleClaimant, plan: &ClaimPlan, marker: MigrationMarker, results: &[OpResult]) -> HeldClaim {
     debug_assert!(matches!(results.first(), Some(OpResult::SetData { .. })));
     HeldClaim {

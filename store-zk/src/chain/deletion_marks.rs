@@ -1,9 +1,12 @@
 //! Renames each mark `/admin/delete_topics/T` to `/admin/delete_topics/T:ignored` as soon as it appears.
 //!
-//! We don't carry out such a request, so clients go on writing to the topic, or to a new one with its name. A broker that becomes the
-//! controller would delete their messages, and that can happen without us, for example after `deleteall /controller`. No topic can have
-//! the new name, so that broker only removes the znode (Kafka: `TopicDeletionManager.resumeDeletions`). Until then the znode keeps the
-//! request for the operator ([`ToolRequest`](crate::ToolRequest)).
+//! We don't carry out such a request, so clients go on writing to the topic, or to a new one with its name. If a broker
+//! later became the controller, it would delete their messages. That can happen without a rollback, for example after
+//! `deleteall /controller`.
+//!
+//! The new name is not a valid topic name, so that broker only removes the znode (Kafka:
+//! `TopicDeletionManager.resumeDeletions`). Until then the znode lets us report the request to the operator
+//! ([`ToolRequest`](crate::ToolRequest)).
 //!
 //! These multis are fenced like all others, but don't set the marker, because a tool that keeps repeating its request would then make
 //! every attempt at a rollback fail.
@@ -21,8 +24,9 @@ use znodes::znode::path::ZnodeKind;
 /// How many renames are in flight. Each has a multi of its own, so that one that is refused holds up no other.
 const IN_FLIGHT_MAX: usize = 100;
 
-/// A longer name is not a topic's, because it can't be a directory's, and it might not fit into a request twice. Kafka's limit of 249 is not
-/// enough here: old brokers accepted longer names, and such topics are migrated.
+/// The longest name of a mark that is renamed. No topic has a longer name, because no directory can, and such a name
+/// might not fit into a request twice. Kafka's limit of 249 is too low here, because old brokers accepted longer names,
+/// and such topics are migrated.
 const NAME_LENGTH_MAX: usize = 255;
 
 /// Renames marks until it is dropped, or its connection is lost.
@@ -41,8 +45,9 @@ impl Drop for DeletionMarkWatch {
     }
 }
 
-/// Retries nothing, because the names are read again after every change and on every new connection. A mark that remains, for example
-/// because it has children, is reported with a warning among the requests of tools.
+/// Renames the marks whenever the children change. A failed rename is not retried, because the names are read again
+/// after every change and on every new connection. A mark that remains, for example because it has children, is
+/// reported to the operator as a `ToolRequest`.
 async fn rename_marks(session: Arc<dyn ZkSession>, fence: ZkVersion, secure: bool) {
     while let Ok((names, change)) = watch_children(&session, path::PENDING_DELETIONS).await {
         for multis in plan_renames(&names, fence, secure).chunks(IN_FLIGHT_MAX) {
@@ -57,7 +62,8 @@ async fn rename_marks(session: Arc<dyn ZkSession>, fence: ZkVersion, secure: boo
     }
 }
 
-/// A multi for each mark among these children. A repeated request only loses its mark.
+/// Plans one multi for each mark among these children. If the renamed znode exists from an earlier request, the mark is
+/// only deleted.
 fn plan_renames(names: &[String], fence: ZkVersion, secure: bool) -> Vec<Vec<ZkOp>> {
     let paths: BTreeSet<String> = names.iter().map(|name| path::pending_deletion(name)).collect();
     let plan_rename = |mark: &String| match ZnodeKind::of(mark) {

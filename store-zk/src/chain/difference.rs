@@ -1,4 +1,4 @@
-//! The difference between two contents of znodes, as records.
+//! Turns the difference between two versions of some znodes into metadata records.
 
 use std::collections::BTreeMap;
 
@@ -53,14 +53,16 @@ pub(super) fn is_setting(path: &str) -> bool {
     ZnodeKind::of(path).is_setting()
 }
 
-/// Whether the image already has it although it is never written to a znode: a copied quota that no broker supports.
+/// Whether `record` sets a quota that the image already has. That happens for a copied quota that no broker supports:
+/// it is in the image, but is never written back to a znode.
 fn image_has_quota(image: &MetadataImage, record: &MetadataRecord) -> bool {
     let MetadataRecord::ClientQuota(set) = record else { return false };
     let quotas = image.quotas().get(&QuotaEntity::from(set));
     quotas.and_then(|quotas| quotas.get(&*set.key)) == Some(&QuotaValue(set.value))
 }
 
-/// Imports znodes and returns the records by their subject, encoded as bytes.
+/// Imports znodes, and returns each record under a key for what it sets, such as one config of one topic. The key is
+/// the encoded record that would remove it.
 fn by_subject<'z>(
     znodes: impl IntoIterator<Item = (&'z str, &'z Znode)>,
     context: &ImportContext,
@@ -76,7 +78,8 @@ fn by_subject<'z>(
     Ok(records.into_iter().filter_map(|record| Some((subject(&record)?, record))).collect())
 }
 
-/// The records that remove from the image what the record has set. Entries have ids there that ZooKeeper doesn't know.
+/// The records that remove from the image what `record` has set. An ACL is looked up by its content, because ZooKeeper
+/// doesn't know the id that it has in the image.
 fn removals(record: &MetadataRecord, image: &MetadataImage) -> Vec<VersionedRecord> {
     let removals: Vec<MetadataRecord> = match record {
         MetadataRecord::AccessControlEntry(set) => {

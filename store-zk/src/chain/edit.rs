@@ -76,9 +76,9 @@ impl ZnodeEdit {
 
     /// What has to be written over `current`; `None` if it already contains the change.
     ///
-    /// A znode that becomes empty is kept, unless it is a token's. Kafka deletes it and creates it again, which resets
-    /// the version of an access list to 0: a broker that remembers that version from before would write its old entries
-    /// over the new ones.
+    /// A znode that becomes empty is kept, unless it is a token's. Kafka would delete it and later create it again,
+    /// which resets its version to 0. A broker that still remembers version 0 of an ACL znode would then write its old
+    /// entries over the new ones.
     ///
     /// # Errors
     /// The present content can't be read.

@@ -1,5 +1,5 @@
-//! Finds and puts back the configs that a topic was created with, after a broker has emptied them by accident. The dual
-//! writer knows when it is an accident: `migration/src/first_configs.rs`.
+//! Finds and puts back the configs that a topic was created with, after a broker has emptied them by accident.
+//! `migration/src/first_configs.rs` decides whether it was an accident.
 
 use std::sync::Arc;
 
@@ -40,7 +40,8 @@ impl ChainActor {
         Ok(empty.collect())
     }
 
-    /// Writes the configs of `image` over each znode that still has its version. Each write is sent once.
+    /// Writes the configs of `image` to each znode that still has the version at which it was found empty. A write that
+    /// fails is not retried.
     pub(super) async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
         let context = self.context(true);
         let projector = ImageProjector::new(image, &context);

@@ -26,7 +26,7 @@ pub(super) fn delete() -> ZkOp {
 const ATTEMPTS_MAX: u32 = 5;
 
 impl ChainActor {
-    /// Removes the guard, so that a finalized migration leaves what Kafka's own leaves.
+    /// Removes the guard, so that a finalized migration leaves ZooKeeper as Kafka's own migration would.
     pub(super) async fn remove_guard(&mut self) -> Result<()> {
         for _ in 0..ATTEMPTS_MAX {
             self.barrier().await?;

@@ -1,5 +1,5 @@
-//! What brokers have written and the log can't hold: a config that is too long, a password without the secret,
-//! malformed data.
+//! Handles settings that brokers have written to ZooKeeper and that the log can't hold: a config that is too long, a
+//! password without the secret, or malformed data. These are *held back*, which means that they are not imported.
 //!
 //! | part of a znode | what happens to it |
 //! | --- | --- |
@@ -7,7 +7,8 @@
 //! | other properties | they stay as they are in ZooKeeper, and the log keeps its own values |
 //! | a znode that can't be read, or has no properties | it stays as it is, whatever the log contains |
 //!
-//! Everything that is held back is reported for as long as it exists. It ends when a client sets such a property.
+//! Everything that is held back is reported for as long as it exists. A property is no longer held back once a client
+//! sets it to a new value.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +50,8 @@ pub(super) struct ForeignChange {
     pub(super) held_back: BTreeMap<String, HeldBackZnode>,
 }
 
-/// Returns what changed from one content of an entity's znodes to another, where the log's own content is `log_content`.
+/// Compares two versions of an entity's znodes, and returns the records for the change and the parts that are held
+/// back. `log_content` is the log's version of those znodes, which stands in for the parts that are held back.
 pub(super) fn diff_foreign_change(
     from: &ZnodesByPath,
     to: &ZnodesByPath,
@@ -73,8 +75,9 @@ fn pairs(znodes: &ZnodesByPath) -> impl Iterator<Item = (&str, &Znode)> {
     znodes.iter().map(|(path, znode)| (path.as_str(), znode))
 }
 
-/// An entity's znodes, in which the image's content replaces everything that the log can't hold and everything that
-/// only a log can hold. They are compared as if other clients had not touched those parts.
+/// Prepares an entity's znodes for a comparison with the image, so that differences that are expected don't count. The
+/// image's content replaces the parts that are held back. It also replaces quotas that differ only in what a znode
+/// can't hold.
 pub(crate) fn without_held_back(
     projector: &ImageProjector<'_>,
     entity: &ProjectedEntity,
@@ -155,7 +158,7 @@ impl HeldBackZnode {
         Self { problems, part: HeldBackPart::Whole }
     }
 
-    /// The znode as it would be if other clients had not touched the part that is held back.
+    /// The znode `there`, with its held-back part replaced by the log's version of it (`says`).
     fn without_held_back_part(&self, there: &Znode, says: Option<&Znode>) -> Option<Znode> {
         let HeldBackPart::Properties(held) = &self.part else { return says.cloned() };
         let mut rest = properties(Some(there));

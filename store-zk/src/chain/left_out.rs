@@ -1,10 +1,10 @@
 //! Handles what is too large for one request. ZooKeeper would answer such a request by closing the connection, so it is
 //! never sent: its entity is left out, and the chain goes on without it.
 //!
-//! ZooKeeper then has an older state of the entity, or nothing, and a plan made only from images doesn't fit. So once
-//! the entity fits again, or is gone from the image, its znodes are read and written completely, as a full sync would
-//! do. While any entity is left out, the marker says that a sync is running, because a successor doesn't know which
-//! ones they are and must compare everything.
+//! The entity is then outdated or missing in ZooKeeper, so ops that are planned from two images no longer apply to it.
+//! Once the entity is small enough again, or is gone from the image, its znodes are therefore read and written
+//! completely, as a full sync would do. While any entity is left out, the marker says that a sync is running, because
+//! the next leader doesn't know which ones they are and must compare everything.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +22,14 @@ pub(super) enum RepairOutcome {
     Ready,
     /// Not until everything in flight is answered.
     WaitForInFlight,
-    /// No; the failure was handled, so the cursor may have moved.
+    /// A read has failed. The failure has been handled, so the cursor may have moved.
     Failed,
 }
 
 enum RepairError {
     /// The session is lost.
     Failure(MultiFailure),
-    /// It can't be read.
+    /// The read failed although the session is alive, so the chain must stop.
     Stop(Error),
 }
 
@@ -127,7 +127,8 @@ impl ChainActor {
         }
     }
 
-    /// Everything before the batch is answered, so a read on our session sees the state that the batch will find.
+    /// Reads the entities, and puts ops that write them completely into the plan at the cursor. Nothing may be in
+    /// flight, so that the read sees the state that the batch will find.
     async fn repair(&mut self, entities: Vec<ProjectedEntity>, notify: bool) -> Result<(), RepairError> {
         let Some(image) = self.queue.get(self.cursor.batch).map(|queued| queued.batch.after.clone()) else {
             return Ok(());

@@ -4,13 +4,20 @@
 //! - [`claim`]: takes the controller role, as decided by the table in `fencing`.
 //! - [`window`]: multis in flight, chained by the marker's version.
 //! - [`batch`]: a batch's plan, cut into multis.
-//! - [`actor`]: the only task that issues requests; [`settle`]: what it does after a failure; [`sync`]: the full sync;
-//!   [`notifications`]: the removal of old ones; [`left_out`]: what is too large for a request.
-//! - [`shared_settings`]: the settings that brokers write too, so that ZooKeeper decides them; [`change`]: how the log's clients
-//!   change them; [`edit`]: such a change of one znode; [`difference`]: the difference between two contents;
-//!   [`held_back`]: what the log can't hold; [`first_configs`]: those of a new topic that a broker has emptied by accident.
-//! - [`producer_ids`]: producer ids that others hand out meanwhile; [`registration`]: the controller in `/brokers/ids`.
-//! - [`newer_states`]: leaders and ISRs that another controller has written; [`guard`]: the child of `/controller`.
+//! - [`actor`]: the only task that issues requests.
+//! - [`settle`]: recovery after a failure.
+//! - [`sync`]: the full sync.
+//! - [`notifications`]: the removal of old change notifications.
+//! - [`left_out`]: entities that are too large for a request.
+//! - [`shared_settings`]: imports the settings that brokers write to ZooKeeper themselves.
+//! - [`change`]: writes a client's change of those settings; [`edit`] is such a change of one znode.
+//! - [`difference`]: the difference between two versions of znodes, as records.
+//! - [`held_back`]: settings in ZooKeeper that the log can't hold.
+//! - [`first_configs`]: restores the configs of a new topic that a broker has emptied by accident.
+//! - [`producer_ids`]: producer ids that brokers or a deposed controller hand out meanwhile.
+//! - [`registration`]: the controller's entry in `/brokers/ids`.
+//! - [`newer_states`]: leaders and ISRs that another controller has written.
+//! - [`guard`]: the child that protects `/controller` from deletion.
 //! - [`deletion_marks`]: requests to delete a topic, which no later controller may carry out.
 //! - [`writer`]: the chain's handle, which implements [`StoreWriter`](metadata_core::store::StoreWriter).
 //!

@@ -1,4 +1,4 @@
-//! What the log takes over of a topic that another controller has changed in ZooKeeper. Brokers have followed that
+//! Decides what the log takes over when another controller has changed a topic in ZooKeeper. Brokers have followed that
 //! controller, so only its leaders and ISRs are certain to have the messages that were acknowledged since.
 //!
 //! | in ZooKeeper | any full sync | after overruling that controller |
@@ -8,16 +8,19 @@
 //! | a lower leader epoch | overwritten | overwritten |
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
 //! | a topic with another id | replaced | taken over, unless it is the older one; disputed if the log's is a new one |
-//! | the same after a restore from a backup | replaced | replaced, and disputed |
+//! | a topic with another id, after a restore from a backup | replaced | replaced, and disputed |
 //!
-//! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
-//! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
-//! the other lacks, and nothing in the metadata says which. Such a partition is *disputed* ([`is_disputed`]), and a sync
-//! stops at it unless the operator accepts the loss. Then the log goes on only if its ISR is the larger one. Both sides may
-//! have written in the same leader epoch, and then no follower sees that its log differs, so the operator must have the replicas copied again.
+//! While our controllers were cut off from ZooKeeper, they may have kept changing a partition. The other controller did
+//! not know that, and may have elected a replica that had dropped out of the log's ISR. Each side may then have
+//! acknowledged messages that the other lacks, and nothing in the metadata says which. Such a partition is *disputed*
+//! ([`is_disputed`]), and a sync stops at it unless the operator accepts the loss.
 //!
-//! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
-//! and each ignores what is not newer than its own.
+//! If the loss is accepted and the two ISRs are disjoint ([`is_split`]), the log's state wins only if its ISR is the
+//! larger one. Both sides may have written in the same leader epoch, in which case no follower notices that its log
+//! differs. So the operator must have the replicas copied again.
+//!
+//! A partition that exists on both sides gets epochs above those of both. That is because some brokers have the log's
+//! state and others ZooKeeper's, and each ignores a state that is not newer than its own.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -45,13 +48,15 @@ pub(super) enum ImportScope<'a> {
     },
 }
 
-/// What earlier passes of a sync have decided. The next pass finds these partitions changed on both sides, and the metadata alone
-/// can't tell that from two histories with the same end.
+/// The partitions that earlier passes of a full sync have decided on. Without this record the next pass would take them
+/// for disputed, because they have changed on both sides, and the metadata doesn't show that the sync itself changed
+/// them.
 #[derive(Default)]
 pub(super) struct SettledPartitions {
-    /// Those that were handed to the log, each with the leader epoch that it got.
+    /// The partitions that were imported into the log, each with the leader epoch that it got there.
     imported: HashSet<(TopicId, PartitionId, LeaderEpoch)>,
-    /// Each state that the sync has written has one of these. A new session has a new one.
+    /// The controller epochs of our claims, one for each session. A partition state with one of them was written by
+    /// this sync.
     claim_epochs: HashSet<ZkControllerEpoch>,
 }
 
@@ -91,7 +96,8 @@ pub(super) struct NewerPartitions {
     pub(super) disputed: Vec<String>,
 }
 
-/// Compares the topic with these znodes with a log at `image`. A topic without an id that the log lacks gets `spare_id`.
+/// Compares a topic's `znodes` with the log's `image`. `spare_id` becomes the topic's id if neither side has one for
+/// it.
 ///
 /// # Errors
 /// The topic can't be imported.
@@ -115,7 +121,8 @@ pub(super) fn compare_topic(
             ImportScope::Overruling { base, .. } => base.topics().id(name),
             ImportScope::HigherLeaderEpochs => None,
         };
-        // Unless it is being deleted, the other controller has had brokers serve it, even if the log had replaced it before.
+        // Unless ZooKeeper's topic is marked for deletion, the other controller has had brokers serve it, even if the
+        // log had replaced it with a new topic before.
         let was_served = overrules && !znodes.contains_key(&path::pending_deletion(name));
         let is_new = was_served && (own_id.is_none() || base_id != Some(topic_id));
         // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
@@ -175,7 +182,8 @@ fn leaders(found: &PartitionRecord, own: &PartitionRegistration) -> Option<(Node
     Some((ours, theirs))
 }
 
-/// Whether this sync has already decided on the partition: the log has taken ZooKeeper's state over, or the znode `state` was overwritten.
+/// Whether this sync has already decided on the partition: either the log has taken over ZooKeeper's state, or the sync
+/// has overwritten the `state` znode.
 fn is_settled(
     found: &PartitionRecord,
     own: &PartitionRegistration,
@@ -190,12 +198,18 @@ fn is_settled(
     was_imported || was_overwritten
 }
 
-/// Whether either side may have acknowledged messages that the other lacks.
+/// Whether either side may have acknowledged messages that the other lacks. Here and below, `found` is the partition in
+/// ZooKeeper, and `own` is the partition in the log.
 ///
-/// That is always so if ZooKeeper's leader is not in the log's ISR, and a broker in KRaft mode is, which has not followed the other
-/// controller. After overruling it is assumed unless there is proof of the contrary. An unchanged znode is no proof, because a new
-/// controller puts the old state into force without writing it. Nor is a leader from the log's ISR: ZooKeeper shows only the last
-/// one, which may have truncated its messages as the follower of an earlier one. Nor is a broker's mode, because the roll may have gone on.
+/// That is the case if ZooKeeper's leader is not in the log's ISR, and that ISR has a broker in KRaft mode, because
+/// such a broker has not followed the other controller. Without overruling, this only matters if ZooKeeper has the
+/// higher leader epoch.
+///
+/// After overruling, every partition is disputed unless [`has_one_history`] proves otherwise. These are not proof:
+/// - An unchanged znode, because a new controller puts the old state into force without writing it.
+/// - A leader from the log's ISR, because ZooKeeper shows only the last leader, which may have truncated its messages
+///   as the follower of an earlier one.
+/// - A broker's present mode, because the rolling restart may have continued.
 fn is_disputed(
     found: &PartitionRecord,
     own: &PartitionRegistration,
@@ -215,11 +229,13 @@ fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: &
     let Some(base) = base.topics().partition(found.topic_id, found.partition_id) else {
         return has_same_leader_and_isr(found, own) && found.leader_epoch.max(own.leader_epoch) == LeaderEpoch(0);
     };
-    // The way to another leader and back takes two epochs.
+    // Moving to another leader and back takes two epochs. So the same leader, at most one epoch later, has led
+    // throughout.
     let has_one_leader = [(own.leader, own.leader_epoch), (found.leader.known(), found.leader_epoch)]
         .iter()
         .all(|(leader, epoch)| *leader == base.leader && epoch.0 <= base.leader_epoch.0.saturating_add(1));
-    // That leader may have waited for either ISR, so the one that goes on must be part of the other.
+    // That leader may have acknowledged messages by either side's ISR. So the ISR that wins must be a subset of the
+    // other.
     if is_newer(found, own, true) {
         own.partition_epoch == base.partition_epoch || has_one_leader && is_within(&found.isr, &own.isr)
     } else {
@@ -269,7 +285,9 @@ fn is_split(found: &PartitionRecord, own: &PartitionRegistration, image: &Metada
     own.leader.is_some() && own.isr.iter().all(|id| is_in_kraft_mode(*id, image)) && is_apart
 }
 
-/// The side that wins, with ZooKeeper's epochs; `None` if that is the log, and its leader epoch is the higher one.
+/// Resolves a split: ZooKeeper's state wins if it has a leader and an ISR that is at least as large, and otherwise the
+/// log's does. Returns the winner with ZooKeeper's epochs, or `None` if the log wins and already has the higher leader
+/// epoch.
 fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> Option<PartitionRecord> {
     if found.leader.known().is_some() && found.isr.len() >= own.isr.len() {
         return Some(found);
@@ -284,6 +302,8 @@ fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version:
     })
 }
 
+/// Whether ZooKeeper's state is newer than the log's. Within the same leader epoch that is only possible when
+/// overruling.
 fn is_newer(found: &PartitionRecord, own: &PartitionRegistration, overrules: bool) -> bool {
     // A leader changes its ISR without a new leader epoch.
     let has_moved_on =

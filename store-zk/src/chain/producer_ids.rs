@@ -1,6 +1,8 @@
-//! Producer ids may also be handed out by another controller: one in ZooKeeper mode that does not know yet that it was
-//! deposed checks only the version of the znode (Kafka: `ZkProducerIdManager`). So our block only replaces the block
-//! that we know. If there is another one, the log has to learn of it first.
+//! Protects against producer ids being handed out twice.
+//!
+//! A deposed controller in ZooKeeper mode may still hand out ids, because it checks only the version of the block's
+//! znode (Kafka: `ZkProducerIdManager`). So we overwrite the block only at the version that we know. If another block
+//! has been written, the log has to learn of it first.
 //!
 //! Brokers without migration settings may also take ids themselves, at any time. Then the log gets a [`ReservedRange`] instead, and
 //! its blocks are not written.
@@ -102,7 +104,8 @@ impl ChainActor {
         }
     }
 
-    /// Stops the chain so that a full sync follows, which reports to the owner of the log where to continue.
+    /// Stops the chain because another controller has handed out producer ids. It first sets the marker so that a full
+    /// sync follows, which tells the log the next free id.
     pub(super) async fn stop_for_foreign_producer_ids(&mut self) {
         self.note_foreign_write();
         let position = self.window.confirmed().marker.position;

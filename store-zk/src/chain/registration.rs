@@ -1,8 +1,8 @@
 //! The active controller's entry in `/brokers/ids`, for brokers of Kafka 2.8. They look its address up there when they shut down, and
 //! without it they stop while they still lead partitions (`KafkaServer.controlledShutdown`).
 //!
-//! A claim creates it, in the chain's session, so it goes when the chain does. It is deleted before the role is given back, because
-//! the brokers' own controller would take it for a broker.
+//! A claim creates the entry as an ephemeral znode of the chain's session, so it disappears with the chain. A rollback
+//! deletes it, because the brokers' own controller would take it for a broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use crate::error::zk_error;
 pub struct ControllerZnodeRegistration {
     /// Its addresses, by the name of the brokers' listener.
     pub relays: BTreeMap<String, ListenerEndpoint>,
-    /// It only registers for Kafka 2.8, because tools that read `/brokers/ids` see one more broker.
+    /// The oldest release among the brokers. The controller registers only if that is Kafka 2.8, because tools that
+    /// read `/brokers/ids` then see one more broker.
     pub oldest_release: OldestRelease,
 }
 

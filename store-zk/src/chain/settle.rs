@@ -1,4 +1,4 @@
-//! Interprets failures and recovers from them: `docs/design/write-chain.md`, 7.
+//! Interprets failures and recovers from them: `docs/design/write-chain.md`, rule 7.
 //!
 //! | answer | meaning | action |
 //! | --- | --- | --- |
@@ -88,6 +88,7 @@ impl ChainActor {
         code: ZkCode,
     ) {
         self.rewind();
+        // Find the refused op in the plan. `twice` is true if it had already been planned again once.
         let planned = unsettled.front().and_then(|multi| {
             let index = *multi.tag.indices.get(op)?;
             let plan = self.queue.front()?.plan.as_ref()?;
@@ -125,9 +126,9 @@ impl ChainActor {
         self.replan_op(index, op).await;
     }
 
-    /// Whether both the configs for a new topic and the topic itself exist already. Then a broker has created the
-    /// topic, the log has taken it over, and ZooKeeper's configs apply. Configs without a topic are left over from a
-    /// broker whose request was refused.
+    /// Whether `op`, which was refused, creates the configs of a topic that already exists in ZooKeeper. In that case a
+    /// broker has created the topic, the log has taken it over, and ZooKeeper's configs must stay. Configs without a
+    /// topic are only left over from a broker's failed attempt to create one.
     async fn is_part_of_brokers_topic(&mut self, op: &ZnodeOp) -> bool {
         let ZnodeOp::Create { path, .. } = op else { return false };
         let Some(queued) = self.queue.front() else { return false };
@@ -177,7 +178,7 @@ impl ChainActor {
     /// The plan was made for another state of ZooKeeper. Makes all of ZooKeeper equal to the newest image submitted,
     /// which is where the queue leads anyway.
     ///
-    /// With `claim` ZooKeeper is claimed first, because the marker's version is unknown.
+    /// If `claim` is set, ZooKeeper is claimed again first. That is needed when the marker's version is unknown.
     async fn repair_by_sync(&mut self, claim: bool) {
         let Some(image) = self.queue.back().map(|queued| queued.batch.after.clone()) else {
             if claim {
@@ -194,7 +195,7 @@ impl ChainActor {
         };
         let result = result.and_then(|report| match report.ahead.is_empty() {
             true => Ok(()),
-            // Only the owner of the log can add it, and the marker has not moved.
+            // The chain can't append the missing records to the log, so it fails. The marker's position has not moved.
             false => {
                 Err(Error::unknown(ErrorKind::Conflict, "ZooKeeper has changes that the log lacks; claim it again"))
             }
@@ -237,7 +238,7 @@ impl ChainActor {
                         return self.stop(&self.too_many_losses(unsettled.front().map(|multi| multi.bytes)));
                     }
                 }
-                // What was unsettled still is, and the batches are already marked as in doubt.
+                // The outcome of the multis is still unknown, and their batches are already marked as in doubt.
                 Err(failure) => return Box::pin(self.settle(failure)).await,
             }
         }
@@ -312,8 +313,8 @@ impl ChainActor {
         self.clear_doubts();
     }
 
-    /// Opens another connection for the session, as long as the session may exist. One that can't be reached for that
-    /// long counts as expired.
+    /// Opens another connection for the session. Keeps trying for one session timeout, after which the session counts
+    /// as expired.
     async fn reconnect_session(&mut self) -> std::result::Result<Arc<dyn ZkSession>, ZkError> {
         let lost = Arc::clone(self.window.session());
         let deadline = tokio::time::Instant::now() + lost.session_timeout();
@@ -331,7 +332,8 @@ impl ChainActor {
         }
     }
 
-    /// What the failure of a read means for the session; `None` while it is connected.
+    /// Turns a failed read into a failure for [`Self::settle`] if the session is no longer connected. Returns `None` if
+    /// it is, so that the read failed for another reason.
     pub(super) fn classify_read_failure(&self, error: &Error) -> Option<MultiFailure> {
         let state = self.window.session().state();
         let cause = match *state.borrow() {
@@ -357,7 +359,7 @@ impl ChainActor {
         let session = self.connector.connect().await.map_err(connect_error)?;
         let held = claim(&session, &self.claimant, &self.expected, (self.options.now)()).await?;
         if self.follow_up == ClaimFollowUp::Copy && !self.is_consecutive_claim(&held) {
-            // Our log doesn't contain what ZooKeeper held before, so the table could not detect this.
+            // The claim table can't detect this, because it allows any claim while our log has copied nothing.
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
                 "another controller was active while ZooKeeper was copied; claim it again and repeat the copy",

@@ -1,11 +1,11 @@
-//! The settings that brokers in ZooKeeper mode write too: `docs/design/two-writers.md`. ZooKeeper decides the order of
-//! changes, so this module reads the present settings, and the log follows. [`diff_foreign_change`](super::change) is the other
-//! direction.
+//! Imports the settings that brokers in ZooKeeper mode write themselves: `docs/design/two-writers.md`. ZooKeeper
+//! decides the order of changes, so this module reads the present settings, and the log follows.
+//! [`change`](super::change) handles the other direction.
 //!
-//! Before brokers acknowledge a change, they announce it to each other by a numbered znode, and a new topic by the
-//! topic itself. The counter of a znode's children shows how many were ever created, so each pass reads only the new
-//! ones, however many there are. The first pass after a claim compares everything, and so does a pass that can't
-//! determine what is new.
+//! Before a broker acknowledges a change, it announces it to the others with a sequential znode, the change
+//! notification. A new topic is announced by its own znode. The stat of a parent shows how many children were ever
+//! created, so each pass reads only the new notifications, however many old ones there are. The first pass after a
+//! claim compares everything, and so does a pass that can't determine what is new.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ const ANNOUNCEMENTS: [(&str, &str); 4] = [
 /// is compared.
 pub(super) struct SharedSettingsState {
     noticed: Arc<Notify>,
-    /// The watching tasks, which end when this is dropped.
+    /// The tasks that watch for new notifications and topics, and signal `noticed`. They end when this is dropped.
     watching: JoinSet<()>,
     /// How many children were ever created, by parent, as of the last pass; empty while everything must be compared.
     created_child_counts: HashMap<&'static str, i32>,
@@ -54,8 +54,11 @@ pub(super) struct SharedSettingsState {
     missing: BTreeSet<ProjectedEntity>,
 }
 
-/// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
-/// stat only shows creations and deletions together (`DataNode.copyStat`).
+/// How many children were ever created below a znode, which is the sequence number that ZooKeeper gives to the next
+/// one.
+///
+/// `cversion` is creations plus deletions (`DataNode.copyStat`), and `num_children` is creations minus deletions. So
+/// their sum is twice the creations.
 fn count_created_children(parent: Option<Stat>) -> i32 {
     let Some(stat) = parent else { return 0 };
     stat.cversion.wrapping_add(stat.num_children) / 2
@@ -101,8 +104,8 @@ impl SharedSettingsState {
         }
     }
 
-    /// What brokers have announced since the last call; `None` if that can't be determined, so that everything must be
-    /// compared.
+    /// The entities named in the notifications since the last call; `None` if that can't be determined, so that
+    /// everything must be compared.
     async fn read_announced(
         &mut self,
         session: &Arc<dyn ZkSession>,
@@ -126,7 +129,7 @@ impl SharedSettingsState {
         let found = reader.nodes(unread.iter().map(|(_, path)| path.clone()).collect()).await?;
         let mut announced = BTreeSet::new();
         for ((root, _), znode) in unread.iter().zip(found) {
-            // They are kept for a quarter of an hour. If one is gone, this pass is too late.
+            // Notifications are deleted after 15 minutes. If one is gone, we can't tell which entity it was about.
             let Some(znode) = znode else { return Ok(None) };
             announced.extend(entity_of(root, &znode));
         }
@@ -232,6 +235,7 @@ impl ChainActor {
         Ok(())
     }
 
+    /// Compares the announced entities, or all of them, with `image`, and returns the records that the log lacks.
     async fn compare_settings(
         &mut self,
         shared: &mut SharedSettingsState,
@@ -243,7 +247,8 @@ impl ChainActor {
         let session = Arc::clone(self.window.session());
         let projector = ImageProjector::new(image, &context);
         if self.is_restored() {
-            // Even a change that a broker has just made is on top of the old content of its znode.
+            // Import no settings after a restore, because even a broker's newest change is based on the outdated
+            // content of its znode.
             return self.import_brokers_topics(shared, &session, &reader, image).await;
         }
 
@@ -263,6 +268,8 @@ impl ChainActor {
             _ => true,
         });
 
+        // `settled` counts the entities that have settings in the log. `gone` collects those that have lost all of them
+        // in ZooKeeper, and `missing` the part of these that the log keeps anyway, because it looks like data loss.
         let mut settled = 0;
         let mut gone = Vec::new();
         let mut missing = Vec::new();
@@ -299,7 +306,8 @@ impl ChainActor {
 
         if everything {
             if self.hold_back_mass_deletion(settled, gone.len()).is_some() {
-                // A broker announces every removal that it makes.
+                // So many are gone that ZooKeeper may have lost data. Trust only the removals that a broker has
+                // announced, as it does with every removal that it makes.
                 let named = read_recently_announced(&reader).await?;
                 let is_announced =
                     |(entity, _, as_brokers_do): &(ProjectedEntity, _, bool)| *as_brokers_do && named.contains(entity);
@@ -323,8 +331,9 @@ impl ChainActor {
         Ok(records)
     }
 
-    /// What is held back if too many of the entities with settings in the log have none in ZooKeeper. It is more likely
-    /// that ZooKeeper was emptied, or restored from a backup, than that all of them were deleted.
+    /// The problem to report if too many (`gone`) of the entities with settings in the log (`settled`) have none in
+    /// ZooKeeper; otherwise `None`. It is more likely that ZooKeeper was emptied, or restored from a backup, than that
+    /// all of them were deleted.
     fn hold_back_mass_deletion(&self, settled: usize, gone: usize) -> Option<HeldBackZnode> {
         if gone <= DELETIONS_ALWAYS_ALLOWED || gone as f64 <= self.options.deletions_share_max * settled as f64 {
             return None;
@@ -354,7 +363,8 @@ impl ChainActor {
 
         let is_new = |entity: &ProjectedEntity| matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none());
         let mut new: Vec<String> = if shared.created_child_counts.insert(path::TOPICS, made) == Some(made) {
-            // Only topics that were held back, which may have been repaired.
+            // No topic was created since the last pass. Check only those that were held back, because they may have
+            // been repaired.
             let held_back = shared.held_back.keys().filter(|entity| is_new(entity));
             held_back
                 .filter_map(
@@ -379,8 +389,8 @@ impl ChainActor {
             let id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), &name);
             let import = self.import_context(image);
 
-            // Configs that can't be imported must not hold back the topic, because without it brokers would set its
-            // messages aside.
+            // Configs that can't be imported must not hold back the topic, because brokers rename the replicas of a
+            // topic that the log lacks to `-stray`.
             let mut importer = ZnodeImporter::new(import.clone())
                 .with_known_topic_ids(Arc::new([(name.clone(), id)].into()))
                 .with_bad_topic_configs_skipped();

@@ -1,5 +1,5 @@
 //! The full sync: makes ZooKeeper equal to an image, entity by entity. It writes only differences, through the same
-//! chained multis: `docs/design/write-chain.md`, 10.
+//! chained multis: `docs/design/write-chain.md`, rule 10.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
@@ -310,7 +310,9 @@ impl ChainActor {
         Ok(Some(plan.ops))
     }
 
-    /// Writes a marker after which only another sync can follow. Returns it, and whether the copy is still current.
+    /// Writes a marker that says that a sync is running, so that the next leader syncs too if this one dies. Returns
+    /// that marker, and whether the log is still a fresh copy of ZooKeeper, in which case any difference comes from
+    /// other writers.
     async fn mark_syncing(
         &mut self,
         notify: bool,
@@ -326,6 +328,7 @@ impl ChainActor {
         Ok((running_marker, is_copy_current))
     }
 
+    /// Writes the marker of a finished sync. If the sync repaired a restored ZooKeeper, the `restored` flag is cleared.
     async fn mark_synced(
         &mut self,
         image: &MetadataImage,
@@ -336,7 +339,8 @@ impl ChainActor {
         if let Some(chain) = done.chain.as_mut() {
             chain.restored &= !is_repair;
         }
-        // Unless the log has a range of its own, it continues after the last block, so that must still be the last.
+        // Unless the log has a reserved range, it hands out the producer ids that follow ZooKeeper's block. So the sync
+        // must fail if another block was written since it read that one.
         let mut checks = Vec::new();
         if let Some(version) = self.producer_ids_version
             && ReservedRange::containing(image.producer_id()).is_none()
@@ -346,7 +350,8 @@ impl ChainActor {
         self.write_multi(done, checks, sync).await
     }
 
-    /// What the log must take over of an entity before its `plan` may be carried out.
+    /// The partitions that the log must take over from ZooKeeper before the entity's `plan` may be carried out, and
+    /// those that are disputed.
     fn newer_partitions(
         &self,
         entity: &ProjectedEntity,
@@ -379,7 +384,7 @@ impl ChainActor {
         }
     }
 
-    /// If a read failed together with its session, another attempt makes sense.
+    /// Retries after a failed read if the connection or the session was lost, and stops otherwise.
     fn retry_or_stop(&self, error: Error) -> SyncFailure {
         match self.classify_read_failure(&error) {
             Some(failure) => SyncFailure::Retry(failure),

@@ -4,10 +4,10 @@
 //! applies a prefix of what was issued, and the marker's version shows how long it is.
 //!
 //! A foreign write to the marker raises its version too. If each of our multis raised it by one, a single foreign write
-//! could take the place of the multi that it made fail, and everything behind that would be applied: a hole that goes
-//! unnoticed. So each multi sets the marker twice, first to nothing, and a single foreign write leaves a version that
-//! no multi expects. (An even number of foreign writes may still fit. The answers behind the refused multi reveal that,
-//! if they arrive.)
+//! could take the place of the multi that it made fail, and all later multis would be applied: a hole that goes
+//! unnoticed. So each multi sets the marker twice, first to empty data, and a single foreign write leaves a version
+//! that no multi expects. An even number of foreign writes may still produce an expected version. The answers to the
+//! later multis reveal that, if they arrive.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) const MULTIS_IN_FLIGHT_MAX: usize = 8;
 /// How many times each multi sets the marker.
 pub(super) const VERSIONS_PER_MULTI: u32 = 2;
 
-/// How many ops precede ours in every multi.
+/// How many ops every multi begins with: the check of `/controller_epoch`, and the two writes of the marker.
 const OPS_BEFORE: usize = 3;
 
 /// The chain's state as confirmed by ZooKeeper: the marker, and its version.
@@ -164,6 +164,7 @@ impl<T> MultiWindow<T> {
         let mut drained = DrainedWindow { multis: VecDeque::new(), hole: false };
         let mut refused = false;
         while let Some(InFlightMulti { answer, multi }) = self.in_flight.pop_front() {
+            // There is a hole if the first multi was definitely refused, and a later one succeeded.
             match answer.await {
                 Ok(_) => drained.hole |= refused,
                 Err(error) => refused |= drained.multis.is_empty() && error.is_definite(),
@@ -203,7 +204,8 @@ impl<T> MultiWindow<T> {
     }
 }
 
-/// Classifies an error: only the server's own codes are definite.
+/// Classifies an error by the op that failed: op 0 checks `/controller_epoch`, the next two set the marker, and the
+/// rest are the caller's. Only the server's own error codes prove that a multi was not applied.
 pub(crate) fn classify_failure(error: ZkError) -> MultiFailure {
     match error {
         ZkError::Definite { op_index: Some(0), code: ZkCode::BadVersion | ZkCode::NoNode, .. } => MultiFailure::Deposed,

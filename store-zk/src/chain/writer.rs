@@ -1,4 +1,4 @@
-//! The chain's handle, which implements the port.
+//! The chain's handle, which implements [`StoreWriter`] by sending commands to the actor.
 
 use std::sync::Arc;
 
@@ -70,7 +70,7 @@ struct SharedSettingsHandle {
 }
 
 impl ChainWriter {
-    /// `noticed` signals that brokers may have written settings, if they do so.
+    /// `noticed` signals that brokers may have written settings. It is `None` if brokers don't write settings.
     pub(crate) fn new(
         commands: mpsc::UnboundedSender<ChainCommand>,
         batches_max: usize,

@@ -1,4 +1,5 @@
-//! The reading side of the copy: every family in Kafka's order, one topic's records after the other.
+//! Reads all of ZooKeeper's metadata as records, for the copy. The families come in the same order as in Kafka's
+//! migration, and the records of each topic stay together.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -39,8 +40,8 @@ pub(crate) async fn load(
     load_children(reader, path::CLIENTS, &mut importer, sink).await?;
     load_user_clients(reader, &with_clients, &mut importer, sink).await?;
     load_children(reader, path::IPS, &mut importer, sink).await?;
-    let alone = [path::PRODUCER_IDS, path::REASSIGNMENTS].map(str::to_owned).into();
-    load_nodes(reader, alone, &mut importer, sink).await?;
+    let single_znodes = [path::PRODUCER_IDS, path::REASSIGNMENTS].map(str::to_owned).into();
+    load_nodes(reader, single_znodes, &mut importer, sink).await?;
     load_acl_directories(reader, path::EXTENDED_ACLS, is_prefixed_acl_directory, &mut importer).await?;
     for pattern in PatternType::ALL {
         load_acl_directories(reader, path::acl_root(pattern), is_resource_type, &mut importer).await?;
@@ -75,9 +76,9 @@ async fn load_topics(
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
     let pending = importer.select_pending_deletions(reader.children(path::PENDING_DELETIONS).await?);
-    let (leaving, names): (Vec<_>, Vec<_>) =
+    let (being_deleted, names): (Vec<_>, Vec<_>) =
         reader.children(path::TOPICS).await?.into_iter().partition(|name| pending.contains(name));
-    for name in leaving {
+    for name in being_deleted {
         importer.note_pending_deletion(&name);
     }
     load_named_topics(reader, &names, importer, sink).await
@@ -90,29 +91,32 @@ pub(crate) async fn load_named_topics(
     importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
-    let mut unread = names.chunks(TOPICS_PER_CHUNK);
-    let mut reading: VecDeque<(&[String], ZnodesFuture)> = VecDeque::new();
-    let mut read: VecDeque<TopicRead> = VecDeque::new();
-    let mut chunks: VecDeque<TopicChunk> = VecDeque::new();
+    // A pipeline: the topics' own znodes are requested, then decoded, then the states of their partitions are
+    // requested, and finally each chunk is imported.
+    let mut unrequested = names.chunks(TOPICS_PER_CHUNK);
+    let mut topics_in_flight: VecDeque<(&[String], ZnodesFuture)> = VecDeque::new();
+    let mut decoded: VecDeque<TopicRead> = VecDeque::new();
+    let mut states_in_flight: VecDeque<TopicChunk> = VecDeque::new();
     loop {
-        while reading.len() < CHUNKS_IN_FLIGHT
-            && let Some(names) = unread.next()
+        while topics_in_flight.len() < CHUNKS_IN_FLIGHT
+            && let Some(names) = unrequested.next()
         {
             let paths = names.iter().flat_map(|name| [path::topic(name), path::topic_config(name)]).collect();
-            reading.push_back((names, reader.nodes(paths)));
+            topics_in_flight.push_back((names, reader.nodes(paths)));
         }
-        while chunks.len() < CHUNKS_IN_FLIGHT {
-            if read.is_empty() {
-                let Some((names, nodes)) = reading.pop_front() else { break };
-                read.extend(topics_read(names, nodes.await?));
+        while states_in_flight.len() < CHUNKS_IN_FLIGHT {
+            if decoded.is_empty() {
+                let Some((names, nodes)) = topics_in_flight.pop_front() else { break };
+                decoded.extend(topics_read(names, nodes.await?));
             }
-            chunks.push_back(request_partition_states(reader, &mut read));
+            states_in_flight.push_back(request_partition_states(reader, &mut decoded));
         }
-        let Some(chunk) = chunks.pop_front() else { return Ok(()) };
+        let Some(chunk) = states_in_flight.pop_front() else { return Ok(()) };
         import_chunk(reader, chunk, importer, sink).await?;
     }
 }
 
+/// Pairs each name with its two `nodes`: the topic's znode and its config.
 fn topics_read(names: &[String], nodes: Vec<Option<Znode>>) -> Vec<TopicRead> {
     let mut nodes = nodes.into_iter();
     let topics = names.iter().map(|name| {
@@ -145,7 +149,8 @@ fn request_partition_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>)
 
 /// What happened to a topic with partitions that have no state.
 enum TopicRecheck {
-    /// It exists: the states that were created meanwhile, and its partitions that exist without one.
+    /// The topic exists. `new_states` were created since the first read, and `stateless` are the partitions that have a
+    /// znode but no state.
     Alive { new_states: BTreeMap<PartitionId, Znode>, stateless: BTreeSet<PartitionId> },
     /// It is being deleted.
     BeingDeleted,
@@ -170,10 +175,11 @@ async fn import_chunk(
             .filter_map(|(partition, state)| Some((*partition, state?)))
             .collect();
         let stateless = match recheck_topic(reader, &topic, &states).await? {
-            TopicRecheck::Alive { new_states: made, stateless } => {
-                states.extend(made);
+            TopicRecheck::Alive { new_states, stateless } => {
+                states.extend(new_states);
                 stateless
             }
+            // The importer ignores the mark, so the topic is imported as it is.
             TopicRecheck::BeingDeleted if importer.select_pending_deletions([topic.name.clone()]).is_empty() => {
                 BTreeSet::new()
             }
@@ -208,34 +214,37 @@ async fn recheck_topic(
     topic: &TopicRead,
     states: &BTreeMap<PartitionId, Znode>,
 ) -> Result<TopicRecheck> {
-    let without: Vec<PartitionId> =
+    let lacking_state: Vec<PartitionId> =
         topic.partitions.iter().copied().filter(|partition| !states.contains_key(partition)).collect();
-    if without.is_empty() {
+    if lacking_state.is_empty() {
         return Ok(TopicRecheck::Alive { new_states: BTreeMap::new(), stateless: BTreeSet::new() });
     }
 
     let name = &topic.name;
-    let paths = without.iter().flat_map(|id| [path::partition(name, *id), path::partition_state(name, *id)]);
+    let paths = lacking_state.iter().flat_map(|id| [path::partition(name, *id), path::partition_state(name, *id)]);
     let paths = paths.chain([path::pending_deletion(name), path::topic(name)]).collect();
     let mut found = reader.nodes(paths).await?.into_iter();
 
-    let mut made = BTreeMap::new();
+    let mut new_states = BTreeMap::new();
     let mut stateless = BTreeSet::new();
-    for partition in without {
+    for partition in lacking_state {
+        // The partition's own znode, and then its state.
         match (found.next().flatten(), found.next().flatten()) {
-            (_, Some(state)) => drop(made.insert(partition, state)),
+            (_, Some(state)) => drop(new_states.insert(partition, state)),
             (Some(_), None) => drop(stateless.insert(partition)),
             (None, None) => {}
         }
     }
 
-    let pending = found.next().flatten();
-    let again = found.next().flatten();
-    let recheck = match again {
+    let deletion_mark = found.next().flatten();
+    let reread = found.next().flatten();
+    let recheck = match reread {
         None => TopicRecheck::Deleted,
-        Some(_) if pending.is_some() => TopicRecheck::BeingDeleted,
-        Some(again) if decode(&again).is_some_and(|again| again.topic_id != topic.topic_id) => TopicRecheck::Recreated,
-        Some(_) => TopicRecheck::Alive { new_states: made, stateless },
+        Some(_) if deletion_mark.is_some() => TopicRecheck::BeingDeleted,
+        Some(reread) if decode(&reread).is_some_and(|reread| reread.topic_id != topic.topic_id) => {
+            TopicRecheck::Recreated
+        }
+        Some(_) => TopicRecheck::Alive { new_states, stateless },
     };
     Ok(recheck)
 }
@@ -261,7 +270,7 @@ async fn load_users(
     Ok(with_clients)
 }
 
-/// Imports the client ids of many users, and lists those of many users at once.
+/// Imports the quotas of user and client id pairs. `parents` are the users' `clients` znodes, which are listed in bulk.
 async fn load_user_clients(
     reader: &BulkReader,
     parents: &[String],
@@ -353,7 +362,8 @@ pub(crate) async fn count_assigned_replicas(
     Ok(counts)
 }
 
-/// The same topics, each with its id and the brokers of its partitions.
+/// Lists the topics, each with its id and the brokers of its partitions. Topics that are being deleted are left out if
+/// deletions are enabled.
 ///
 /// # Errors
 /// The same as for [`count_assigned_replicas`].

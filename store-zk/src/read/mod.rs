@@ -19,7 +19,7 @@ use znodes::znode::Znode;
 
 use crate::error::zk_error;
 
-/// How many reads are in one request. The rate no longer grows beyond some hundreds.
+/// How many reads are in one request. Throughput no longer grows beyond a few hundred.
 pub(crate) const READS_PER_REQUEST: usize = 500;
 
 /// How many requests of one reader are in flight together, however many znodes are read. A request's timeout starts
@@ -97,7 +97,7 @@ impl BulkReader {
         self.read(paths, ZkRead::Data, |counters, outcome| count_and_take_data(counters, outcome).map(Znode::from))
     }
 
-    /// The same, and whether each node has children.
+    /// Like [`Self::nodes`], but also returns whether each node has children.
     pub(crate) fn nodes_with_children(&self, paths: Vec<String>) -> ManyFuture<(Znode, bool)> {
         self.read(paths, ZkRead::Data, |counters, outcome| {
             count_and_take_data(counters, outcome).map(|node| {
@@ -107,7 +107,7 @@ impl BulkReader {
         })
     }
 
-    /// The same with each node's whole stat.
+    /// Like [`Self::nodes`], but with each node's whole stat.
     pub(crate) fn nodes_with_stats(&self, paths: Vec<String>) -> ManyFuture<NodeData> {
         self.read(paths, ZkRead::Data, count_and_take_data)
     }
@@ -153,7 +153,7 @@ struct ReadRequests {
 struct IssuedRead {
     paths: Vec<String>,
     answer: ZkFuture<Vec<ReadOutcome>>,
-    /// Released with the answer.
+    /// The request's permit, which is released once its answer has been handled. `None` for a request beyond the limit.
     _room: Option<OwnedSemaphorePermit>,
 }
 
@@ -167,8 +167,8 @@ impl ReadRequests {
         }
     }
 
-    /// The oldest request, which the caller now waits for. If reads that are awaited later take up all the room, one
-    /// more request is issued beyond the limit, because this read would otherwise wait for them.
+    /// Takes the oldest request, for the caller to wait for. If other reads hold all the permits, one request is issued
+    /// beyond the limit, because those reads may be awaited only after this one.
     fn take_oldest(&mut self) -> Option<IssuedRead> {
         self.issue();
         if self.issued.is_empty() && self.unissued.len() > 0 {

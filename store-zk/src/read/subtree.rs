@@ -23,7 +23,7 @@ impl BulkReader {
         Ok(self.walk_with_stats(roots, enter).await?.into_iter().map(|(path, node)| (path, node.into())).collect())
     }
 
-    /// The same with each node's whole stat.
+    /// Like [`Self::walk`], but with each node's whole stat.
     pub(crate) async fn walk_with_stats(
         &self,
         roots: Vec<String>,

@@ -1,5 +1,6 @@
 //! Removes the marks in `/admin/delete_topics` that the brokers' controller must not carry out: see
-//! [`RollbackPlan::marked_for_deletion`]. Most have been renamed and are harmless, but not those that came while no controller ran.
+//! [`RollbackPlan::marked_for_deletion`]. The write chain has made most marks harmless by renaming them, but not those
+//! that were created while no controller was running.
 
 use futures::future::try_join_all;
 use metadata_core::error::{Error, ErrorKind, Result};
@@ -11,8 +12,8 @@ use crate::error::zk_error;
 
 const TOPICS_IN_FLIGHT_MAX: usize = 100;
 
-/// Each mark has a request of its own, because thousands of them would not fit into the multi that gives the role back. If that multi fails
-/// afterwards, the topics merely stay, as they did with their marks.
+/// Removes each mark with a request of its own, because thousands of them would not fit into the multi that gives the
+/// role back. If that multi fails afterwards, no harm is done, because we would not have deleted those topics anyway.
 pub(super) async fn remove_marks(session: &dyn ZkSession, plan: &RollbackPlan) -> Result<()> {
     for topics in plan.marked_for_deletion.chunks(TOPICS_IN_FLIGHT_MAX) {
         // An automatic rollback has no other way to say it.

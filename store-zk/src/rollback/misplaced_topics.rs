@@ -1,7 +1,8 @@
 //! Repairs topics whose replicas brokers have assigned to one of our controllers after it gave the role back.
 //!
-//! Brokers without migration settings take the controller for another broker until their own controller sends them metadata,
-//! and they create topics by themselves. Dual-write reassigns such a topic, but it has ended by then.
+//! Brokers without migration settings create topics by themselves, and they take our controller for another broker
+//! until their own controller sends them metadata. So they may assign replicas to it. Dual-write would reassign such a
+//! topic, but it has ended by then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +31,8 @@ struct MisplacedTopic {
     name: String,
     znode: TopicZnode,
     zk_version: ZkVersion,
-    /// The ISR of each partition that has a state. Kafka's controller writes the first once one of the replicas is live.
+    /// The ISR of each partition that has a state. Kafka's controller writes a partition's first state once one of its
+    /// replicas is live.
     isrs: BTreeMap<PartitionId, Vec<NodeId>>,
 }
 
@@ -151,8 +153,9 @@ async fn read_isrs(reader: &BulkReader, name: &str, topic: &TopicZnode) -> Resul
     Ok(isrs)
 }
 
-/// The ids that belong to brokers according to the partitions' states, because a broker that is down may have been given
-/// the id of a former controller.
+/// The ids that the partition states show to be real brokers: members of an ISR, and the replicas of a partition that
+/// has a state although all of them have controllers' ids. This is needed because a broker that is down may have been
+/// given the id of a former controller.
 fn find_serving_replicas(topics: &[MisplacedTopic], controllers: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let mut serving = BTreeSet::new();
     for MisplacedTopic { znode, isrs, .. } in topics {
@@ -164,9 +167,13 @@ fn find_serving_replicas(topics: &[MisplacedTopic], controllers: &BTreeSet<NodeI
     serving
 }
 
-/// Kafka's controller can only reassign a partition that has a state; any other stays half reassigned. One that has no
-/// replica on a broker has never had a leader or a message, so its assignment is overwritten, which a controller only reads
-/// after an election. One whose broker is down has to wait, because it may get a leader at any moment.
+/// The operations for the next step of the repair. Kafka's controller can only reassign a partition that has a state;
+/// any other would stay half reassigned. So there are three cases:
+///
+/// - A partition with no replica on a broker has never had a leader or a message. Its assignment is overwritten, and
+///   `/controller` is deleted, because a controller only reads assignments after an election.
+/// - A partition that has a state is reassigned, in a step that overwrites nothing.
+/// - A partition without a state whose broker is down has to wait, because it may get a leader at any moment.
 fn plan_repair(
     topics: &[MisplacedTopic],
     controllers: &BTreeSet<NodeId>,
@@ -175,10 +182,10 @@ fn plan_repair(
 ) -> Vec<ZkOp> {
     let mut overwritten = Vec::new();
     let mut moves = Vec::new();
-    let mut size = 0;
+    let mut overwritten_partitions = 0;
 
     for (number, MisplacedTopic { name, znode, zk_version, isrs }) in topics.iter().enumerate() {
-        let first = match znode.topic_id {
+        let start = match znode.topic_id {
             Some(topic_id) => start_index(topic_id),
             None => number,
         };
@@ -188,7 +195,7 @@ fn plan_repair(
             if misplaced == 0 || !assignment.removing.is_empty() {
                 continue;
             }
-            let target = placer.place_best_effort(*partition, first, assignment.replicas.len());
+            let target = placer.place_best_effort(*partition, start, assignment.replicas.len());
             if target.is_empty() {
                 continue;
             }
@@ -200,8 +207,8 @@ fn plan_repair(
             }
         }
 
-        if repaired != *znode && size < MOVES_MAX {
-            size += znode.partitions.len();
+        if repaired != *znode && overwritten_partitions < MOVES_MAX {
+            overwritten_partitions += znode.partitions.len();
             overwritten.push(ZkOp::set_data(path::topic(name), repaired.encode(), *zk_version));
         }
     }

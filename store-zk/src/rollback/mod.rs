@@ -1,11 +1,12 @@
 //! Gives the controller role back to the brokers: `docs/design/claim.md`. [`fencing::decide_rollback`] decides whether that
 //! is allowed; this module reads the facts and writes the result in one multi.
 //!
-//! The multi sets `/controller_epoch` at the version that was read, deletes `/migration` at its version, and deletes
-//! `/controller` with its child, and the controllers' entries in `/brokers/ids`.
-//! So ZooKeeper has either all of it or nothing, whatever crashes. Multis of the chain
-//! that are still in transit check a version that no longer exists, and an election that comes first changes that
-//! version and fails the multi.
+//! The multi sets `/controller_epoch` at the version that was read. It deletes `/migration` at its version,
+//! `/controller` with its child, and the controllers' entries in `/brokers/ids`. So ZooKeeper has either all of it or
+//! nothing, whatever crashes.
+//!
+//! Multis of the chain that are still in transit then fail, because they check the old version of `/controller_epoch`.
+//! If an election comes first, it changes that version, and the rollback's multi fails instead.
 
 mod deletion_marks;
 mod misplaced_topics;
@@ -38,13 +39,14 @@ use crate::store::ZkStore;
 /// How many times the znodes are read again because something changed meanwhile.
 const READ_ATTEMPTS_MAX: u32 = 5;
 
-/// The three znodes at one moment, decoded and raw.
+/// `/controller_epoch`, `/controller` and `/migration` at one moment, both decoded and raw.
 struct ObservedZnodes {
     observed: ClaimZnodes,
     raw: BTreeMap<&'static str, NodeData>,
 }
 
-/// Reads those znodes behind a barrier: a multi that ZooKeeper commits if there is an epoch to check, otherwise only `sync`.
+/// Reads the three znodes after a barrier, so that the result is up to date. The barrier is a multi that checks
+/// `/controller_epoch`, or only a `sync` if that znode does not exist.
 async fn read_behind_barrier(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the rollback", error))?;
     for _ in 0..READ_ATTEMPTS_MAX {
@@ -86,7 +88,8 @@ impl ObservedZnodes {
         })
     }
 
-    /// The transaction that created the marker; `None` unless that was the first claim.
+    /// The zxid of our first claim, which is the one that created the marker. `None` if the marker is missing or was
+    /// recreated.
     fn first_claim_zxid(&self) -> Option<i64> {
         let (marker, _) = self.observed.marker.as_ref()?;
         if marker.chain.as_ref().is_some_and(|chain| chain.recreated) {
@@ -154,7 +157,8 @@ impl ZkStore {
 impl ControllerRole for ZkStore {
     async fn plan_rollback(&self, own: &OwnLogState, image: &MetadataImage) -> Result<RollbackPlan> {
         let session = self.ensure_session().await?;
-        // The states come first: while we hold the role only we write them, so the plan describes what will be stored.
+        // Read the partition states first. While we hold the role only we write them, so the plan still describes what
+        // will be stored.
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
         let reader = self.open_reader().await?;
         let (partitions, isrs) = survey_partitions(&reader, image).await?;
@@ -176,7 +180,8 @@ impl ControllerRole for ZkStore {
             None => Vec::new(),
         };
 
-        // In the other states no client was served, or the marks are requests to another controller.
+        // Deletion marks are removed only if our controllers have served the topics. In the other states they served no
+        // client, or the marks are requests to another controller.
         let was_served =
             matches!(decision.start_state, RollbackStartState::Migrating | RollbackStartState::ControllerLeft);
         let marked_for_deletion = if was_served { undeleted.into_iter().collect() } else { Vec::new() };
@@ -195,8 +200,9 @@ impl ControllerRole for ZkStore {
         }
         let session = self.ensure_session().await?;
         remove_marks(&*session, plan).await?;
-        // The controllers' entries in `/brokers/ids` go only together with the role, because brokers of 2.8 need them for a controlled
-        // shutdown. If one goes with its session just now, that is a conflict like any other.
+        // The controllers' entries in `/brokers/ids` are deleted in the same multi as the role, because until then
+        // brokers of 2.8 need them for a controlled shutdown. If an entry disappears with its session meanwhile, the
+        // multi fails with an ordinary conflict.
         let entries = list_registered_controllers(&self.open_reader().await?).await?;
         let ops = ops(plan).into_iter().chain(entries.into_iter().map(|id| ZkOp::delete(path::broker(id), None)));
         session

@@ -25,12 +25,12 @@ pub(super) async fn survey_partitions(
     reader: &BulkReader,
     image: &MetadataImage,
 ) -> Result<(PartitionSurvey, SharedIsrs)> {
-    let mut seen = PartitionSurvey::default();
+    let mut survey = PartitionSurvey::default();
     let mut isrs = SharedIsrs::default();
     let topics = reader.children(path::TOPICS).await?;
     for topics in topics.chunks(TOPICS_PER_CHUNK) {
         let listed = reader.children_of(topics.iter().map(|topic| path::partitions(topic)).collect()).await?;
-        let all: Vec<(&str, PartitionId)> = topics
+        let partitions: Vec<(&str, PartitionId)> = topics
             .iter()
             .zip(listed)
             .flat_map(|(topic, names)| {
@@ -38,16 +38,16 @@ pub(super) async fn survey_partitions(
                 numbers.map(|number| (topic.as_str(), PartitionId(number)))
             })
             .collect();
-        for chunk in all.chunks(READS_PER_REQUEST) {
+        for chunk in partitions.chunks(READS_PER_REQUEST) {
             let paths = chunk.iter().map(|(topic, partition)| path::partition_state(topic, *partition)).collect();
             for ((topic, partition), znode) in chunk.iter().zip(reader.nodes_with_stats(paths).await?) {
                 if let Some(znode) = znode {
-                    add_partition_to_survey(&mut seen, &mut isrs, image, topic, *partition, &znode)?;
+                    add_partition_to_survey(&mut survey, &mut isrs, image, topic, *partition, &znode)?;
                 }
             }
         }
     }
-    Ok((seen, isrs))
+    Ok((survey, isrs))
 }
 
 fn add_partition_to_survey(

@@ -1,4 +1,5 @@
-//! Finds the restarts of brokers, and those that no partition state reflects, by comparing ZooKeeper's transaction ids.
+//! Finds the brokers that have restarted since the first claim, and tells whether each is still in an ISR from before
+//! its restart. It does so by comparing zxids.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +12,13 @@ use znodes::znode::path;
 
 use crate::read::BulkReader;
 
-/// For each broker, the transaction that wrote the oldest ISR which it shares with another replica. A sole member does not
-/// count, because no controller has another choice.
+/// For each broker, the zxid of the oldest ISR that it shares with another replica. An ISR of one does not count,
+/// because no controller could elect another leader from it.
 #[derive(Debug, Default)]
 pub(super) struct SharedIsrs(BTreeMap<NodeId, i64>);
 
 impl SharedIsrs {
-    /// Adds an ISR that transaction `written` wrote.
+    /// Adds an ISR. `written` is the zxid of the last write of its partition state.
     pub(super) fn add(&mut self, isr: &[NodeId], written: i64) {
         if isr.len() <= 1 {
             return;
@@ -28,8 +29,8 @@ impl SharedIsrs {
         }
     }
 
-    /// The brokers that have registered since the first claim. Earlier restarts were the concern of the brokers' own
-    /// controller, but if that transaction is unknown, all of them count.
+    /// The brokers that have registered since the zxid `first_claim`. The brokers' own controller has handled earlier
+    /// restarts. If that zxid is unknown, all registered brokers count.
     pub(super) fn restarts(&self, registered: &BTreeMap<NodeId, i64>, first_claim: Option<i64>) -> Vec<BrokerRestart> {
         let since_claim = registered.iter().filter(|(_, czxid)| first_claim.is_none_or(|claim| **czxid > claim));
         let restart = |(&id, &czxid)| BrokerRestart {

@@ -48,8 +48,8 @@ impl SharedAppend {
         }
         let mut append = lock(&self.append);
         if let AppendState::UnderWay(receipt) = &mut *append {
-            let all = Waker::from(Arc::clone(self));
-            let Poll::Ready(answer) = Pin::new(receipt).poll(&mut Context::from_waker(&all)) else {
+            let wake_all = Waker::from(Arc::clone(self));
+            let Poll::Ready(answer) = Pin::new(receipt).poll(&mut Context::from_waker(&wake_all)) else {
                 return Poll::Pending;
             };
             *append = AppendState::Answered(Some(answer));
