@@ -29,7 +29,8 @@ pub enum UnreadyControllerReason {
         /// This controller's.
         expected: ZooKeeperFingerprint,
     },
-    /// As the leader it would decide by other settings than this controller: a phrase for each setting.
+    /// Its settings differ from this controller's, so as the leader it would decide differently. The list has one
+    /// phrase for each setting that differs.
     OtherSettings(Vec<String>),
     /// It can't reach ZooKeeper.
     ZooKeeperOutOfReach,
@@ -100,8 +101,10 @@ pub struct ControllerExpectations {
 }
 
 /// Every reason why the controllers are not ready to enter a migration, by id; empty if all are ready. `voters` comes
-/// from the port [`ControllerWatch`](metadata_core::controllers::ControllerWatch). An empty list of voters is not ready. Kafka
-/// 3.9 takes it for ready, although quorums of KIP-853 have no static list.
+/// from the port [`ControllerWatch`](metadata_core::controllers::ControllerWatch).
+///
+/// An empty list of voters counts as not ready. Kafka 3.9 treats it as ready, although the list is also empty for a
+/// dynamic quorum (KIP-853), which has no static voters.
 pub fn unready_controllers(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
     expected: &ControllerExpectations,
@@ -122,8 +125,8 @@ pub fn unready_controllers(
     unready
 }
 
-/// The voters that announce other settings than voter `own`. Only the leader's settings are compared with the brokers',
-/// so this makes that comparison hold for whichever controller leads later.
+/// The voters whose announced settings differ from those of voter `own`. The brokers' settings are compared only with
+/// the leader's, so all voters must agree for that comparison to stay valid after a failover.
 #[doc(hidden)]
 pub fn controllers_with_other_settings(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,

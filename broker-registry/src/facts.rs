@@ -178,13 +178,13 @@ fn log_dir_count(
 }
 
 fn mode(id: NodeId, view: &ClusterView<'_>) -> Option<SourcedFact<MetadataMode>> {
-    let of = |migrating| if migrating { MetadataMode::ZooKeeper } else { MetadataMode::KRaft };
+    let mode_for = |is_zk_broker| if is_zk_broker { MetadataMode::ZooKeeper } else { MetadataMode::KRaft };
     if let Some(session) = view.sessions.live(id) {
-        return Some(SourcedFact::of(of(session.request.is_migrating_zk_broker), BrokerSource::Registration));
+        return Some(SourcedFact::of(mode_for(session.request.is_migrating_zk_broker), BrokerSource::Registration));
     }
     if view.present(id).is_some() {
         return Some(SourcedFact::of(MetadataMode::ZooKeeper, BrokerSource::ZooKeeper));
     }
     let registered = view.registered(id)?;
-    Some(SourcedFact::of(of(registered.is_migrating_zk_broker), registration_source(registered)))
+    Some(SourcedFact::of(mode_for(registered.is_migrating_zk_broker), registration_source(registered)))
 }

@@ -7,13 +7,17 @@
 use metadata_core::id::IncarnationId;
 use metadata_core::uuid::Uuid;
 
-/// The upper 48 bits: the letters `zknode`.
+/// The first 48 bits of the id: the ASCII letters `zknode`.
 const MARK: u64 = 0x7a6b_6e6f_6465_0000;
-/// The next four: a UUID of custom data (RFC 9562, version 8). Java's random ids have 4 there.
+/// The next four bits: UUID version 8, which is for custom data (RFC 9562). Java's random ids have version 4.
 const VERSION: u64 = 0x8000;
 /// The top two bits of the lower half: the variant that all current UUIDs have.
 const VARIANT: u64 = 0b10 << 62;
+/// The 62 bits below the variant, which hold the low bits of the czxid.
 const LOWER_BITS: u64 = u64::MAX >> 2;
+
+/// The last two bits of the upper half, which hold the top two bits of the czxid.
+const UPPER_BITS: u64 = 0b11;
 
 /// The id for the run whose znode was created by transaction `czxid`.
 #[doc(hidden)]
@@ -22,15 +26,15 @@ pub fn watched_incarnation(czxid: i64) -> IncarnationId {
     IncarnationId(Uuid::from_u64_pair(MARK | VERSION | bits >> 62, VARIANT | bits & LOWER_BITS))
 }
 
-/// The transaction in such an id; `None` if the broker chose the id itself.
+/// The czxid in an id that [`watched_incarnation`] has made; `None` if the broker chose the id itself.
 #[doc(hidden)]
 pub fn watched_czxid(id: IncarnationId) -> Option<i64> {
     let (most, least) = id.0.as_u64_pair();
-    let ours = most & !0b11 == MARK | VERSION && least & !LOWER_BITS == VARIANT;
-    if !ours {
+    let is_from_znode = most & !UPPER_BITS == MARK | VERSION && least & !LOWER_BITS == VARIANT;
+    if !is_from_znode {
         return None;
     }
-    let bits = (most & 0b11) << 62 | least & LOWER_BITS;
+    let bits = (most & UPPER_BITS) << 62 | least & LOWER_BITS;
     Some(bits.cast_signed())
 }
 

@@ -1,7 +1,8 @@
-//! Which brokers exist, and whether the migration may continue with them: pure rules. Facts come from two sources. One
-//! is the port [`BrokerIds`](metadata_core::brokers::BrokerIds), the watch on `/brokers/ids` (the watcher itself is in
-//! `store-zk`). The other is the requests that brokers send to the active controller; the embedding controller feeds
-//! them into [`BrokerSessions`]. Every fact names its source ([`BrokerRecordFacts`]).
+//! Pure rules that decide which brokers exist, and whether the migration may continue with them.
+//!
+//! Facts come from two sources, and every fact names its source ([`BrokerRecordFacts`]). One is the watch on
+//! `/brokers/ids`, behind the port [`BrokerIds`](metadata_core::brokers::BrokerIds), which `store-zk` implements. The
+//! other is the requests that brokers send to the active controller, which feeds them into [`BrokerSessions`].
 //!
 //! - [`PresenceTracker`] follows what the port reports and names each change.
 //! - [`BrokerSessions::register`] judges registration requests, by Kafka's rules and a few that Kafka lacks.

@@ -10,8 +10,8 @@ use crate::reasons::UnreadyReason;
 use crate::settings::RegistrationMethod;
 use crate::view::ClusterView;
 
-/// Every reason why the watch must not register broker `id`, which is in `/brokers/ids`, or unfence it if it is
-/// registered; empty if it may.
+/// Every reason why broker `id`, which is in `/brokers/ids`, must not be registered from its znode, or be unfenced if
+/// it is already registered. Empty if there is no such reason.
 pub(crate) fn find_registration_obstacles(
     id: NodeId,
     presence: &BrokerPresence,
@@ -39,7 +39,7 @@ pub(crate) fn find_registration_obstacles(
 fn may_lack_the_flag(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> bool {
     let requires_request = view.settings.register_by == RegistrationMethod::Request;
     match view.registered_by_itself(facts.id) {
-        // It has registered before, so it can; after a failover, wait for it.
+        // It has registered itself before, so it had the flag. After a failover, give it until its session expires.
         Some(registered) if registered.is_migrating_zk_broker => view.sessions.has_expired(facts.id),
         // It was in KRaft mode, or has never registered.
         Some(_) | None => requires_request,
@@ -90,14 +90,14 @@ fn incompatibilities(
     reasons
 }
 
-/// Whether the id was generated: generated ids count up from the end of the reserved ones. `None` if that can't be
-/// determined.
+/// Whether the broker's id was generated; `None` if that can't be determined. Kafka generates ids by counting up from
+/// `reserved.broker.max.id`.
 pub(crate) fn id_was_generated(id: NodeId, view: &ClusterView<'_>) -> Option<bool> {
-    let above = i64::from(id.0) - i64::from(view.settings.operator.reserved_max().0);
-    if above <= 0 {
+    let above_reserved = i64::from(id.0) - i64::from(view.settings.operator.reserved_max().0);
+    if above_reserved <= 0 {
         return Some(false);
     }
-    view.settings.operator.ids_generated.map(|count| above <= i64::from(count))
+    view.settings.operator.ids_generated.map(|count| above_reserved <= i64::from(count))
 }
 
 /// The broker's listeners, in the form of a registration.

@@ -23,11 +23,12 @@ mod znode_registered;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum RegistrationEpoch {
-    /// The offset of its record, for another process or another session.
+    /// The offset of the registration's record. A new process or a new session gets this.
     Next,
-    /// This one. Either it has it already, because the same process changed its registration, or it uses that epoch
-    /// itself: a broker without migration settings takes the transaction that created its znode as its epoch, and sends
-    /// it when it fetches. A leader that knows a different one does not let it into the ISR (KIP-903).
+    /// The given epoch, in one of two cases:
+    /// - the same process has changed its registration, and keeps its epoch;
+    /// - the broker has no migration settings, so it uses the czxid of its znode as its epoch, and sends that in its
+    ///   Fetch requests. A leader that knows a different epoch would not let it into the ISR (KIP-903).
     Known(BrokerEpoch),
 }
 
@@ -35,7 +36,7 @@ pub enum RegistrationEpoch {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum RegistrationChange {
-    /// It is registered; fenced, unless it keeps its epoch and is unfenced.
+    /// The broker is registered. It starts out fenced, unless it keeps its epoch and was unfenced before.
     Register {
         /// The registration without its epoch.
         registration: BrokerRegistration,
@@ -129,22 +130,22 @@ pub struct RegistrationPlan {
 
 /// Decides what the active controller writes about brokers.
 ///
-/// | broker | in the log | then |
+/// | the broker | its registration in the log | result |
 /// | --- | --- | --- |
-/// | in `/brokers/ids` | not, or of another znode | registered as a migrating ZooKeeper broker, and unfenced |
-/// | in `/brokers/ids`, says something else | of this znode | registered again with the same epoch |
-/// | in `/brokers/ids`, and may not be registered | of a znode, unfenced | fenced |
-/// | in `/brokers/ids`, and may not be registered | not | kept out |
-/// | not in `/brokers/ids` | of a znode, unfenced | fenced |
-/// | asked, and may be registered | not, or another process | registered, fenced |
-/// | asked, and has sent heartbeats | not: it was unregistered | nothing, until it asks again |
-/// | asked, says something else | this process | registered again with the same epoch |
-/// | heartbeats: caught up, or wants to be fenced | this process | unfenced, or fenced |
-/// | heartbeats: caught up, but in ZooKeeper mode and not in `/brokers/ids` | this process, fenced | nothing |
-/// | heartbeats: wants to shut down | this process, unfenced | in controlled shutdown |
-/// | may shut down ([`ShutdownProgress::MayStop`](crate::ShutdownProgress)) | this process, unfenced | fenced |
-/// | its session ended | by itself, unfenced | fenced |
-/// | KRaft broker whose id is in `/brokers/ids` | by itself, unfenced | fenced |
+/// | is in `/brokers/ids` | none, or from an earlier znode | registered as a migrating ZooKeeper broker, and unfenced |
+/// | is in `/brokers/ids`, and its znode has changed | from this znode | registered again with the same epoch |
+/// | is in `/brokers/ids`, and may not be registered | from a znode, unfenced | fenced |
+/// | is in `/brokers/ids`, and may not be registered | none | kept out |
+/// | is not in `/brokers/ids` | from a znode, unfenced | fenced |
+/// | has sent a request, and may be registered | none, or for another process | registered, fenced |
+/// | has sent a request and heartbeats | none, because it was unregistered | nothing, until it asks again |
+/// | has sent a request that differs from the log | for this process | registered again with the same epoch |
+/// | has caught up, or asks to be fenced | for this process | unfenced, or fenced |
+/// | has caught up, but is in ZooKeeper mode and not in `/brokers/ids` | for this process, fenced | nothing |
+/// | asks to shut down | for this process, unfenced | in controlled shutdown |
+/// | may shut down ([`ShutdownProgress::MayStop`](crate::ShutdownProgress)) | for this process, unfenced | fenced |
+/// | has lost its session | from its own request, unfenced | fenced |
+/// | is a KRaft broker whose id is in `/brokers/ids` | from its own request, unfenced | fenced |
 ///
 /// Nothing is written before the log has a metadata version, and nothing because of `/brokers/ids` unless a migration
 /// is under way. A registration that a broker asked for is never replaced because of its znode. While `/brokers/ids`
@@ -155,8 +156,8 @@ pub struct RegistrationPlan {
 /// A broker that has gone back from KRaft mode is registered by its znode again once its own registration is fenced and
 /// its session has expired, if that is how brokers are registered ([`RegistrationMethod::Presence`]).
 ///
-/// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up,
-/// and for one whose previous run it has just fenced.
+/// Once the changes are applied, a second call plans nothing more. The exceptions are a broker that has just been
+/// registered and has already caught up, and a broker whose previous run has just been fenced.
 #[doc(hidden)]
 pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     let mut planned = RegistrationPlan::default();
@@ -167,9 +168,9 @@ pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     let registered = view.image.cluster().brokers().map(|(id, _)| id);
     let ids: BTreeSet<NodeId> = watched.chain(registered).chain(view.sessions.ids()).collect();
     for id in ids {
-        let by_itself =
+        let is_self_registered =
             view.registered_by_itself(id).is_some_and(|registered| !has_reverted_to_zookeeper(id, registered, view));
-        if by_itself || view.sessions.live(id).is_some() {
+        if is_self_registered || view.sessions.live(id).is_some() {
             self_registered::plan(id, view, &mut planned);
         } else {
             znode_registered::plan(id, view, &mut planned);
@@ -179,8 +180,9 @@ pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     RegistrationPlan { changes: changes.collect(), ..planned }
 }
 
-/// Whether a broker was in KRaft mode and now runs without migration settings, so that it never sends a request. The znode
-/// alone does not show that, because after an outage of ZooKeeper it may be left from before the restart into KRaft mode.
+/// Whether a broker was in KRaft mode and now runs in ZooKeeper mode without migration settings, so that it will never
+/// send a registration request. Its znode alone does not prove that, because after an outage of ZooKeeper the znode may
+/// be left over from before the restart into KRaft mode.
 fn has_reverted_to_zookeeper(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
     let was_in_kraft_mode = registered.fenced && !registered.is_migrating_zk_broker && view.sessions.has_expired(id);
     was_in_kraft_mode && view.settings.register_by == RegistrationMethod::Presence && view.present(id).is_some()

@@ -36,8 +36,8 @@ impl PresenceTracker {
     }
 
     /// Takes the current state and returns what changed, in the order of the brokers' ids.
-    pub fn update(&mut self, now: BTreeMap<NodeId, BrokerPresence>) -> Vec<PresenceChange> {
-        let mut changes: Vec<_> = now
+    pub fn update(&mut self, current: BTreeMap<NodeId, BrokerPresence>) -> Vec<PresenceChange> {
+        let mut changes: Vec<_> = current
             .iter()
             .filter_map(|(id, broker)| match self.brokers.get(id) {
                 None => Some((*id, PresenceChange::Appeared(*id))),
@@ -46,10 +46,10 @@ impl PresenceTracker {
                 Some(_) => None,
             })
             .collect();
-        let vanished = self.brokers.keys().filter(|id| !now.contains_key(id));
+        let vanished = self.brokers.keys().filter(|id| !current.contains_key(id));
         changes.extend(vanished.map(|id| (*id, PresenceChange::Vanished(*id))));
         changes.sort_by_key(|(id, _)| *id);
-        self.brokers = now;
+        self.brokers = current;
         changes.into_iter().map(|(_, change)| change).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Whether the controller role may be claimed with these brokers.
 //!
-//! | brokers there | who serves them | replicas on absent brokers | result |
+//! | brokers that are present | who serves them | replicas on absent brokers | result |
 //! | --- | --- | --- | --- |
 //! | none | no controller | none | ready: the cluster is empty |
 //! | any | any | some | not ready: those brokers are missing |
@@ -8,7 +8,7 @@
 //! | all registered, and each has passed a probe | a channel | none | ready |
 //! | one that was not probed yet, or can't be reached | a channel | any | not ready |
 //! | some not registered | a channel | any | not ready: those are named |
-//! | any | no controller, and the operator knows | any | ready, and the report keeps naming the unserved brokers |
+//! | any | no controller, with the operator's consent | any | ready, and the report keeps naming the unserved brokers |
 //! | any | any | on a controller's id | not ready: that id is a broker's, alive or not |
 //! | one of another cluster, or two with one id | any | any | not ready |
 //! | one that does not accept the controller's requests | a channel | any | not ready |
@@ -98,7 +98,7 @@ pub struct ReadinessAssessment {
 }
 
 impl ReadinessAssessment {
-    /// The same after the copy, with the reasons why brokers don't accept the controller's requests.
+    /// Adds the reasons why brokers don't accept the controller's requests (`failures`). For use after the copy.
     #[must_use]
     pub fn with_delivery_failures(self, failures: &BTreeMap<NodeId, String>) -> Self {
         self.with_extra_reasons(|broker| {
@@ -109,8 +109,9 @@ impl ReadinessAssessment {
         })
     }
 
-    /// The same before the copy, held back by every broker in `/brokers/ids` that has not passed a probe. `probes` has
-    /// the last result for each registered run of a broker. A missing broker keeps the reason for which it failed.
+    /// Adds a reason to wait for every broker in `/brokers/ids` that has not passed a probe. For use before the copy.
+    /// `probes` has the last result for each registered run of a broker. If a broker with replicas has failed a probe
+    /// and then disappeared, that failure is still reported.
     #[must_use]
     pub fn with_probes(self, probes: &BTreeMap<NodeId, ProbeResult>) -> Self {
         self.with_extra_reasons(|broker| match (broker.facts.in_zookeeper, probes.get(&broker.facts.id)) {
@@ -124,7 +125,7 @@ impl ReadinessAssessment {
         })
     }
 
-    /// The same without waiting for these brokers if they are missing or can't be reached; those reasons become
+    /// Stops waiting for the brokers in `left_out` if they are missing or can't be reached; those reasons become
     /// warnings. A running broker that has failed a probe still prevents the claim, because it could harm others: with
     /// an old protocol, for example, it would hand out producer ids twice.
     #[must_use]
@@ -139,7 +140,7 @@ impl ReadinessAssessment {
         self.reassess()
     }
 
-    /// The same, with one more reason for each broker that has one.
+    /// Adds the reason that `reason` returns for each broker, if any.
     fn with_extra_reasons(mut self, reason: impl Fn(&BrokerReadiness) -> Option<UnreadyReason>) -> Self {
         for broker in &mut self.brokers {
             broker.unready.extend(reason(broker));
@@ -165,15 +166,17 @@ impl ReadinessAssessment {
     /// The brokers that still run in ZooKeeper mode, as far as is known, in the order of their ids: finalization must
     /// wait for them. Brokers that are known only by their replicas count too.
     pub fn in_zookeeper_mode(&self) -> Vec<NodeId> {
-        let kraft = |facts: &BrokerRecordFacts| facts.mode.is_some_and(|mode| mode.value == MetadataMode::KRaft);
-        let brokers = self.brokers.iter().filter(|broker| broker.facts.in_zookeeper || !kraft(&broker.facts));
+        let is_in_kraft_mode =
+            |facts: &BrokerRecordFacts| facts.mode.is_some_and(|mode| mode.value == MetadataMode::KRaft);
+        let brokers =
+            self.brokers.iter().filter(|broker| broker.facts.in_zookeeper || !is_in_kraft_mode(&broker.facts));
         brokers.map(|broker| broker.facts.id).collect()
     }
 }
 
 /// Judges everything that is known: which brokers are present, which are registered, which have replicas (assignments
-/// are the only lasting list of brokers in ZooKeeper), and whether each may be registered. Total and pure. Don't call
-/// it while `/brokers/ids` can't be read.
+/// are the only lasting list of brokers in ZooKeeper), and whether each may be registered. Don't call it while
+/// `/brokers/ids` can't be read.
 ///
 /// Every broker is listed with every reason; reasons that the operator has waived become warnings.
 pub fn assess(
@@ -206,12 +209,13 @@ fn assess_broker(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Bro
         reasons.push(UnreadyReason::HasTheControllersId { replicas });
     }
 
-    let waived =
+    let is_waived =
         |reason: &UnreadyReason| service == BrokerServiceKind::UnservedAccepted && reason.is_waived_when_unserved();
-    let (waived, mut unready): (Vec<_>, Vec<_>) = reasons.into_iter().partition(waived);
+    let (waived, mut unready): (Vec<_>, Vec<_>) = reasons.into_iter().partition(is_waived);
     let mut warnings: Vec<_> = waived.into_iter().map(BrokerWarning::Waived).collect();
 
-    // Anybody can use a broker's id, so this may explain why a broker is not ready, but must never make it so.
+    // Any client can use a broker's id. So an unauthorized request may explain why a broker is not ready, but must
+    // never be the only reason.
     if let Some(principal) = view.sessions.unauthorized(id).map(str::to_owned) {
         if !unready.is_empty() {
             unready.push(UnreadyReason::Unauthorized { principal });
@@ -249,8 +253,9 @@ fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) 
     })
 }
 
-/// For Kafka it is enough that a broker was registered once. Before the copy it is not, because a broker that is down
-/// can't be probed. Afterwards it gets its requests when it returns.
+/// Waits for an absent broker that has replicas. Kafka is satisfied if such a broker was registered once. We are too
+/// after the copy, because it gets its requests when it returns. Before the copy we are not, because a broker that is
+/// down can't be probed.
 fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
     let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
     let missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
@@ -260,21 +265,21 @@ fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas
 /// What can't be determined about a broker in `/brokers/ids`.
 fn collect_warnings(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<BrokerWarning> {
     let metadata_version = view.metadata_version();
-    let mut doubts = Vec::new();
-    // A broker that sent a registration request has the flag set, and brokers refuse that combined with a generated id.
+    let mut warnings = Vec::new();
+    // A broker with a session has the migration flag set, and brokers refuse to combine that flag with a generated id.
     if !facts.has_session && id_was_generated(facts.id, view).is_none() {
-        doubts.push(BrokerWarning::PerhapsGeneratedId { reserved_max: view.settings.operator.reserved_max() });
+        warnings.push(BrokerWarning::PerhapsGeneratedId { reserved_max: view.settings.operator.reserved_max() });
     }
     if facts.metadata_versions.is_none() {
-        doubts.push(BrokerWarning::MetadataVersionUnknown { expected: metadata_version });
+        warnings.push(BrokerWarning::MetadataVersionUnknown { expected: metadata_version });
     }
     if facts.log_dirs.is_none() && !metadata_version.supports_directories() {
-        doubts.push(BrokerWarning::DirectoriesUnknown { metadata_version });
+        warnings.push(BrokerWarning::DirectoriesUnknown { metadata_version });
     }
     if let Some(refused) = view.sessions.refused(facts.id)
         && view.own_refused_request(facts.id).is_none()
     {
-        doubts.push(BrokerWarning::Refused(refused.refusal.clone()));
+        warnings.push(BrokerWarning::Refused(refused.refusal.clone()));
     }
-    doubts
+    warnings
 }

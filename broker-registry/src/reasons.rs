@@ -28,8 +28,8 @@ pub enum UnreadyReason {
     },
     /// It is alive in ZooKeeper, but not registered in the log yet.
     NotRegistered,
-    /// It is alive in ZooKeeper, but sends no registration request, as only brokers with
-    /// `zookeeper.metadata.migration.enable` do.
+    /// It is alive in ZooKeeper, but sends no registration request. Only brokers with
+    /// `zookeeper.metadata.migration.enable` send one.
     MigrationFlagMissing,
     /// It is alive in ZooKeeper, and a KRaft broker has its id.
     DuplicateId,
@@ -39,7 +39,7 @@ pub enum UnreadyReason {
     OtherCluster {
         /// The broker's cluster.
         broker: SourcedFact<String>,
-        /// The quorum's.
+        /// The quorum's cluster id.
         expected: String,
     },
     /// It does not support the log's metadata version.
@@ -246,7 +246,7 @@ impl UnreadyReason {
             | Self::CannotBeServed(_)
             | Self::NotProbed
             | Self::Unreachable(_) => true,
-            // An entry of an old format shows only that it is old; any other number was set on purpose.
+            // A znode in an old format shows only that the broker is old. Any other version was set on purpose.
             Self::OtherMetadataVersion { supported, .. } => {
                 supported.source == BrokerSource::ZooKeeper && supported.value.max() < MetadataVersion::LOWEST.level()
             }

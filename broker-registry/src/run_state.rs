@@ -1,7 +1,8 @@
 //! Whether the log's registration of a broker belongs to the process that runs now.
 //!
-//! A restart does not show in the log at once, and a session can outlast its process. Whatever trusts a registration, because it
-//! keeps the broker in an ISR or counts it as a good replica, asks here.
+//! A *run* is one process of a broker, from its start to its end. A restart does not show in the log at once, and a
+//! session can outlast its process. So code that relies on a registration, to keep the broker in an ISR or to count it
+//! as a good replica, must check the run here first.
 
 use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::id::NodeId;
@@ -32,7 +33,7 @@ impl RunState {
     /// | from a znode | that znode is there | current |
     /// | from a znode | another one is there | ended |
     /// | either way | its session has expired | ended |
-    /// | by itself | this leader has not heard it | unheard |
+    /// | by itself | this controller has no session with it yet | unheard |
     /// | by itself | since its last heartbeat another process has asked to be registered, or a new znode has appeared | unheard |
     /// | either way | otherwise | current |
     ///
@@ -48,15 +49,21 @@ impl RunState {
         if session.is_some_and(|session| session.request.incarnation_id != registered.incarnation_id) {
             return Self::Ended;
         }
-        let is_heard =
-            session.is_some_and(|session| znode.is_none() || znode == session.znode) && !sessions.is_challenged(id);
-        match (watched_czxid(registered.incarnation_id), znode) {
-            (Some(czxid), Some(znode)) if znode == (BrokerIncarnation::Znode { czxid }) => Self::Current,
-            (Some(_), Some(_)) => Self::Ended,
-            _ if sessions.has_expired(id) => Self::Ended,
-            (None, _) if !is_heard => Self::Unheard,
-            _ => Self::Current,
+        let znode_czxid = watched_czxid(registered.incarnation_id);
+        if let Some(czxid) = znode_czxid
+            && let Some(znode) = znode
+        {
+            let is_same_znode = znode == BrokerIncarnation::Znode { czxid };
+            return if is_same_znode { Self::Current } else { Self::Ended };
         }
+        if sessions.has_expired(id) {
+            return Self::Ended;
+        }
+
+        let is_self_registered = znode_czxid.is_none();
+        let is_heartbeat_current =
+            session.is_some_and(|session| znode.is_none() || znode == session.znode) && !sessions.is_challenged(id);
+        if is_self_registered && !is_heartbeat_current { Self::Unheard } else { Self::Current }
     }
 
     fn in_view(id: NodeId, view: &ClusterView<'_>) -> Option<Self> {

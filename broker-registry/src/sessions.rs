@@ -38,7 +38,8 @@ pub struct BrokerSession {
     pub request: RegistrationRequest,
     /// Its last heartbeat in this session.
     pub heartbeat: Option<BrokerHeartbeat>,
-    /// The run that was in `/brokers/ids` at that heartbeat, and so is this one; `None` if none was known to be.
+    /// The znode that the broker had in `/brokers/ids` at that heartbeat, which therefore belongs to this run. `None`
+    /// if no znode was known.
     pub znode: Option<BrokerIncarnation>,
     /// The progress of its shutdown, if it is shutting down.
     pub shutdown_progress: Option<ShutdownProgress>,
@@ -57,21 +58,22 @@ pub struct RefusedRequest {
 /// controller reports requests and expired sessions, because nothing here reads a clock.
 ///
 /// A new active controller starts without sessions. As in Kafka, a broker that is unfenced in the log counts as alive
-/// until its session is reported as expired. One in KRaft mode needs that report even if it is fenced, before it can go back
-/// to ZooKeeper mode.
+/// until its session is reported as expired. A broker in KRaft mode can go back to ZooKeeper mode only after that
+/// report, even if it is already fenced.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerSessions {
     /// `None` for a session that has ended.
     sessions: BTreeMap<NodeId, Option<BrokerSession>>,
     refused: BTreeMap<NodeId, RefusedRequest>,
-    /// For each broker, the last unauthorized principal that has used its id. Anybody can, so this never decides anything.
+    /// For each broker, the last unauthorized principal that has used its id. This is only reported, and never affects
+    /// a decision, because any client can use any id.
     unauthorized: BTreeMap<NodeId, String>,
     /// Brokers for which another process has asked to be registered since their last heartbeat.
     challenged: BTreeSet<NodeId>,
 }
 
 impl BrokerSessions {
-    /// No broker has been heard yet.
+    /// Starts without any sessions.
     pub fn new() -> Self {
         Self::default()
     }
@@ -85,14 +87,14 @@ impl BrokerSessions {
     pub fn register(
         &mut self,
         request: RegistrationRequest,
-        around: ClusterContext<'_>,
+        context: ClusterContext<'_>,
     ) -> Result<(), RegistrationRefusal> {
         let id = request.id;
-        if let Err(refusal) = check_registration(&request, &around.with_sessions(self)) {
+        if let Err(refusal) = check_registration(&request, &context.with_sessions(self)) {
             if self.live(id).is_some_and(|session| session.request.incarnation_id != request.incarnation_id) {
                 self.challenged.insert(id);
             }
-            self.refuse(request, refusal.clone(), around);
+            self.refuse(request, refusal.clone(), context);
             return Err(refusal);
         }
         self.challenged.remove(&id);
@@ -100,7 +102,7 @@ impl BrokerSessions {
         self.unauthorized.remove(&id);
 
         // A heartbeat of a registration that has been removed says nothing about the new one.
-        let is_registered = around.image.cluster().broker(id).is_some();
+        let is_registered = context.image.cluster().broker(id).is_some();
         let heartbeat = match self.live(id) {
             Some(session) if is_registered && session.request.incarnation_id == request.incarnation_id => {
                 session.heartbeat
@@ -113,22 +115,22 @@ impl BrokerSessions {
 
     /// Whether a broker is in the log or in `/brokers/ids`. Any client can send requests under any number of other ids,
     /// which don't belong in the report.
-    fn is_known(&self, id: NodeId, around: ClusterContext<'_>) -> bool {
-        let view = around.with_sessions(self);
+    fn is_known(&self, id: NodeId, context: ClusterContext<'_>) -> bool {
+        let view = context.with_sessions(self);
         view.registered(id).is_some() || view.present(id).is_some()
     }
 
     /// Keeps a refusal for the report, if the broker is known.
-    fn refuse(&mut self, request: RegistrationRequest, refusal: RegistrationRefusal, around: ClusterContext<'_>) {
-        if self.is_known(request.id, around) {
+    fn refuse(&mut self, request: RegistrationRequest, refusal: RegistrationRefusal, context: ClusterContext<'_>) {
+        if self.is_known(request.id, context) {
             self.refused.insert(request.id, RefusedRequest { request, refusal });
         }
     }
 
     /// Notes that `principal` has asked for the log or for a registration as broker `id`, and is not authorized. If the
     /// broker is known, this is shown with its other problems, which it may explain. It changes nothing else.
-    pub fn note_unauthorized(&mut self, id: NodeId, principal: String, around: ClusterContext<'_>) {
-        if self.is_known(id, around) {
+    pub fn note_unauthorized(&mut self, id: NodeId, principal: String, context: ClusterContext<'_>) {
+        if self.is_known(id, context) {
             self.unauthorized.insert(id, principal);
         }
     }
@@ -141,7 +143,7 @@ impl BrokerSessions {
         self.unauthorized.get(&id).map(String::as_str)
     }
 
-    /// Handles a heartbeat. A broker that this controller has not heard yet gets a session if the log has its
+    /// Handles a heartbeat. A broker that has no session with this controller yet gets one if the log has its
     /// registration. Returns the progress of its shutdown, if it is shutting down.
     ///
     /// # Errors
@@ -150,9 +152,9 @@ impl BrokerSessions {
         &mut self,
         id: NodeId,
         heartbeat: BrokerHeartbeat,
-        around: ClusterContext<'_>,
+        context: ClusterContext<'_>,
     ) -> Result<Option<ShutdownProgress>, ResponseError> {
-        let registered = around.with_sessions(self).registered_by_itself(id).cloned();
+        let registered = context.with_sessions(self).registered_by_itself(id).cloned();
         let registered = registered
             .filter(|registration| registration.epoch == heartbeat.epoch)
             .ok_or(ResponseError::StaleBrokerEpoch)?;
@@ -163,21 +165,21 @@ impl BrokerSessions {
             // Another process has sent a request meanwhile, so this one's registration is about to be replaced.
             Some(_) => return Err(ResponseError::StaleBrokerEpoch),
             // As in Kafka, a heartbeat revives an expired session while the registration still exists.
-            None => (RegistrationRequest::of_registered(id, &registered, &around.settings.cluster_id), None),
+            None => (RegistrationRequest::of_registered(id, &registered, &context.settings.cluster_id), None),
         };
 
-        let departure = if heartbeat.want_shutdown {
-            Some(ShutdownProgress::next(id, &registered, before, &around.with_sessions(self)))
+        let progress = if heartbeat.want_shutdown {
+            Some(ShutdownProgress::next(id, &registered, before, &context.with_sessions(self)))
         } else {
             None
         };
-        let znode = around.with_sessions(self).present(id).map(|presence| presence.incarnation);
+        let znode = context.with_sessions(self).present(id).map(|presence| presence.incarnation);
         self.sessions.insert(
             id,
-            Some(BrokerSession { request, heartbeat: Some(heartbeat), znode, shutdown_progress: departure }),
+            Some(BrokerSession { request, heartbeat: Some(heartbeat), znode, shutdown_progress: progress }),
         );
         self.challenged.remove(&id);
-        Ok(departure)
+        Ok(progress)
     }
 
     /// Handles a broker's report that these log directories have failed (KIP-858). Its session covers only the others
@@ -188,8 +190,8 @@ impl BrokerSessions {
         }
     }
 
-    /// Whether another process has asked to be registered since the broker's last heartbeat. Its session may then have
-    /// outlasted it.
+    /// Whether another process has asked to be registered since the broker's last heartbeat. If so, the process that
+    /// owns the session may be dead.
     pub(crate) fn is_challenged(&self, id: NodeId) -> bool {
         self.challenged.contains(&id)
     }
@@ -204,8 +206,8 @@ impl BrokerSessions {
         self.sessions.get(&id)?.as_ref()
     }
 
-    /// The broker is about to be unregistered, because it has not been heard since its session expired. If it is heard
-    /// while its registration still exists, it gets a session again.
+    /// Forgets a broker that is about to be unregistered, because it has been silent since its session expired. If it
+    /// sends a heartbeat while its registration still exists, it gets a session again.
     pub fn forget(&mut self, id: NodeId) {
         self.sessions.remove(&id);
     }
@@ -220,7 +222,7 @@ impl BrokerSessions {
         self.refused.get(&id)
     }
 
-    /// The ids of all brokers that have been heard.
+    /// The ids of all brokers with a live or expired session, or with a refused request. An id may appear twice.
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.sessions.keys().chain(self.refused.keys()).copied()
     }

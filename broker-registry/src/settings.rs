@@ -59,9 +59,10 @@ pub struct RegistrySettings {
     /// Whether this controller elects leaders. Then a new run of a broker is not registered before the previous one has
     /// lost its partitions (`has_run_ended`), because it may have lost messages.
     pub elects_leaders: bool,
-    /// Whether our quorum may have taken the controller role in ZooKeeper, so that no broker reacts to restarts any more.
+    /// Whether our quorum may have taken the controller role in ZooKeeper. From then on no broker acts as the
+    /// controller, so nobody else reacts when a broker restarts.
     pub holds_role: bool,
-    /// What brokers don't show themselves.
+    /// The operator's settings for facts that brokers don't report themselves.
     pub operator: OperatorsSettings,
 }
 

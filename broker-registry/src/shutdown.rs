@@ -45,9 +45,9 @@ impl ShutdownProgress {
 }
 
 /// Whether every other unfenced broker has read the log up to `offset` (inclusive), according to its heartbeats. A
-/// broker that has not sent one yet has not. Brokers in ZooKeeper mode don't count: they learn about leaders from
-/// requests, and they report offsets in batches, not in records (Kafka: `OffsetTrackingListener`), so in a quiet log
-/// they would seem to lag for ever.
+/// broker that has not sent a heartbeat yet counts as behind. Brokers in ZooKeeper mode are ignored: they learn about
+/// leaders from requests, and they report offsets in batches, not in records (Kafka: `OffsetTrackingListener`), so in a
+/// quiet log they would seem to lag for ever.
 fn others_have_read(id: NodeId, offset: Offset, view: &ClusterView<'_>) -> bool {
     let mut others = view.image.cluster().brokers().filter(|(other, broker)| {
         let serves = !broker.fenced && !broker.in_controlled_shutdown && view.registered_by_itself(*other).is_some();

@@ -27,7 +27,7 @@ pub struct ClusterView<'a> {
     pub settings: &'a RegistrySettings,
 }
 
-/// The same without the sessions, for code that changes them.
+/// A [`ClusterView`] without the sessions, for code that changes the sessions.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterContext<'a> {
     /// The log's image: the registered brokers.
@@ -68,8 +68,8 @@ impl<'a> ClusterView<'a> {
         self.image.cluster().broker(id)
     }
 
-    /// The broker's registration, if the broker asked for it itself. From then on the broker is responsible for it, and
-    /// the watch only reports.
+    /// The broker's registration, if the broker requested it itself. Such a registration follows the broker's requests
+    /// and heartbeats, and is not replaced because of its znode.
     pub(crate) fn registered_by_itself(&self, id: NodeId) -> Option<&'a Arc<BrokerRegistration>> {
         self.registered(id).filter(|registration| watched_czxid(registration.incarnation_id).is_none())
     }
@@ -79,9 +79,9 @@ impl<'a> ClusterView<'a> {
     /// harm it, for example a broker of another cluster that was configured with our controllers' addresses.
     pub(crate) fn own_refused_request(&self, id: NodeId) -> Option<&'a RefusedRequest> {
         let refused = self.sessions.refused(id)?;
-        let is_another = refused.refusal.error() == ResponseError::DuplicateBrokerRegistration;
+        let is_other_process = refused.refusal.error() == ResponseError::DuplicateBrokerRegistration;
         let request = &refused.request;
-        if !request.is_migrating_zk_broker || is_another || self.sessions.live(id).is_some() {
+        if !request.is_migrating_zk_broker || is_other_process || self.sessions.live(id).is_some() {
             return None;
         }
         if self.present(id).is_some_and(|presence| !has_same_listeners(request, presence)) {

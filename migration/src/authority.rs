@@ -8,7 +8,7 @@
 //! | ZooKeeper refuses a write, a survey or a claim because of another controller, or has more than the log | in doubt |
 //! | ZooKeeper is claimed | assumed |
 //!
-//! An outage of ZooKeeper leaves it as it is: it neither takes partitions offline nor ends a doubt.
+//! An outage of ZooKeeper does not change the authority, so it neither takes partitions offline nor ends a doubt.
 
 use metadata_core::error::ErrorKind;
 

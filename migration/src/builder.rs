@@ -20,7 +20,7 @@ use crate::{FixedVoters, Migration, MigrationHandle, MigrationOptions, Migration
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SetupError {
-    /// The store, by its name, has no full sync, which follows every copy.
+    /// The named store does not support a full sync, which must follow every copy.
     #[error("the store `{0}` does not support full syncs, which follow the copy: implement `StoreWriter::full_sync`")]
     NoFullSync(&'static str),
     /// The voters were not given.
@@ -29,10 +29,11 @@ pub enum SetupError {
     /// The caller did not specify whether there are brokers.
     #[error("it is not known which brokers there are: call `brokers` or `without_brokers`")]
     BrokersUnknown,
-    /// The brokers of the store, by its name, would lose their controller unnoticed.
+    /// Brokers register in the named store but are not watched, so a claim could leave them without a controller
+    /// unnoticed.
     #[error("brokers register in the store `{0}`, and a claim would leave them without a controller: call `brokers`")]
     BrokersUnwatched(&'static str),
-    /// Brokers without migration settings are to be taken over, and nothing could be sent to them.
+    /// Brokers without migration settings are to be taken over, but there is no channel to send them metadata.
     #[error("`relay_endpoints` takes brokers over, which needs a way to reach them: call `channel`")]
     NoChannel,
 }
@@ -67,7 +68,7 @@ impl Migration {
 }
 
 impl MigrationBuilder {
-    /// As [`Migration::builder`], if another object compares the store with the log.
+    /// Like [`Migration::builder`], for a store that is compared with the log by a separate object, `projection`.
     pub fn new(
         options: MigrationOptions,
         log: Arc<dyn MetadataLog>,
@@ -101,8 +102,9 @@ impl MigrationBuilder {
         Self { brokers: BrokerView::Watched(alive, assigned), ..self }
     }
 
-    /// No running broker depends on the store, so the claim waits for none, whichever brokers the topics name. The finalization
-    /// still does: set [`despite_brokers`](crate::finalization::FinalizeOptions::despite_brokers) for it.
+    /// Declares that no running broker depends on the store, so the claim waits for none, whichever brokers the topics
+    /// name. The finalization still waits for those brokers, unless you set
+    /// [`despite_brokers`](crate::finalization::FinalizeOptions::despite_brokers).
     pub fn without_brokers(self) -> Self {
         Self { brokers: BrokerView::Absent, ..self }
     }
@@ -164,6 +166,7 @@ impl MigrationBuilder {
     }
 }
 
+/// Stands in for the brokers when none depends on the store: reports an empty list once, and never a change.
 #[derive(Default)]
 struct NoBrokers {
     has_reported: bool,
@@ -172,9 +175,10 @@ struct NoBrokers {
 #[async_trait]
 impl BrokerIds for NoBrokers {
     async fn next_brokers(&mut self) -> metadata_core::error::Result<BTreeMap<NodeId, BrokerPresence>> {
-        if std::mem::replace(&mut self.has_reported, true) {
+        if self.has_reported {
             std::future::pending::<()>().await;
         }
+        self.has_reported = true;
         Ok(BTreeMap::new())
     }
 }

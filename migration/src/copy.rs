@@ -1,9 +1,10 @@
 //! The copy: all of ZooKeeper into the log, in one metadata transaction (KIP-866, KIP-868).
 //!
-//! Begin, batches, End with MIGRATION. Batches are appended while the next ones are read, a few in flight at a time, so
-//! that memory stays bounded by `APPENDS_IN_FLIGHT_MAX` batches however large the cluster is. Before End, a barrier
-//! confirms that the ZooKeeper claim still holds: if a broker had become controller in the meantime, the records read
-//! could mix two states of the metadata.
+//! The transaction consists of a Begin record, the batches, and an End record that is appended together with the state
+//! MIGRATION. Batches are appended while the next ones are read, a few in flight at a time, so that memory stays
+//! bounded by `APPENDS_IN_FLIGHT_MAX` batches however large the cluster is. Before End, a barrier confirms that the
+//! ZooKeeper claim still holds: if a broker had become controller in the meantime, the records read could mix two
+//! states of the metadata.
 //!
 //! Unless a store checks its loads itself, what it has returned is also kept as an image, and compared with the store before End.
 
@@ -34,7 +35,7 @@ const TRANSACTION_NAME: &str = "ZK Migration";
 pub struct CopyProgress {
     /// Records appended so far, without Begin and End.
     pub records: u64,
-    /// The same, by Kafka's record name.
+    /// The number of those records for each type, by Kafka's record name.
     pub by_type: BTreeMap<&'static str, u64>,
     /// Batches appended so far.
     pub batches: u32,
@@ -72,7 +73,8 @@ pub(crate) async fn copy(
     if let Some(loaded) = sink.loaded.take() {
         check.confirm(loaded, position).await?;
     }
-    // In the same transaction, so that the log never hands out an id before it has its own.
+    // The range of producer ids is part of the same transaction, so that the log never hands out an id before it has a
+    // range of its own.
     let reserved = writer.reserve_producer_ids(None).await?;
     sink.accept(reserved.map(ReservedRange::to_record).into_iter().collect()).await?;
     sink.flush().await?;
@@ -115,13 +117,14 @@ impl RecordSink for DiscardingSink {
     }
 }
 
+/// Collects the loaded records into batches, and appends each as a part of the copy's transaction.
 struct LogAppender<'a> {
     log: &'a dyn MetadataLog,
     epoch: KRaftLeaderEpoch,
     chunker: AppendChunker,
     in_flight: VecDeque<WriteReceipt>,
     batches: u32,
-    /// While a load runs that must be compared with the store afterwards.
+    /// The records loaded so far; `None` unless a load is running that must be compared with the store afterwards.
     loaded: Option<LoadedContent>,
     progress: &'a watch::Sender<CopyProgress>,
 }

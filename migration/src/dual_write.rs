@@ -88,8 +88,9 @@ pub(crate) struct HoldRequest {
 pub(crate) enum DualWriteRequest {
     /// Pause.
     Hold(HoldRequest),
-    /// Stop, so that ZooKeeper is claimed again.
+    /// Stop, so that ZooKeeper is claimed again and compared as a whole.
     Resync,
+    /// End dual-write for good, if nothing prevents it.
     Finalize(FinalizeRequest),
 }
 
@@ -105,9 +106,9 @@ pub(crate) async fn take_turn(turns: &mpsc::Sender<TurnRequest>) -> Option<Setti
     turn.await.ok()
 }
 
-/// The turn to change settings that brokers in ZooKeeper mode may change as well (`docs/design/two-writers.md`). The log has
-/// everything that was acknowledged before, and no other settings are written into it until this is dropped, so don't
-/// hold it for long.
+/// The exclusive right to change settings that brokers in ZooKeeper mode may change as well
+/// (`docs/design/two-writers.md`). When it is granted, the log has every change of settings that was acknowledged
+/// before. No other settings are written into the log until it is dropped, so don't hold it for long.
 pub struct SettingsTurn {
     changes: mpsc::Sender<SettingsChange>,
 }
@@ -137,16 +138,16 @@ impl SettingsTurn {
     }
 }
 
-/// The guards that don't need the writer.
+/// Checks those conditions for the finalization that need no access to the store, and returns what blocks it.
 pub(crate) type FinalizationGuard = Box<dyn Fn(&MetadataImage) -> Vec<FinalizationBlocker> + Send + Sync>;
 
 /// A request to end dual-write for good.
 pub(crate) struct FinalizeRequest {
-    /// The guards that don't need the writer, judged on the image that ZooKeeper holds.
+    /// The conditions that need no access to the store. They are checked on the image that ZooKeeper holds.
     pub(crate) guard: FinalizationGuard,
     /// Compares ZooKeeper with that image.
     pub(crate) projection: Arc<dyn StoreProjection>,
-    /// The epoch under which the last record is appended.
+    /// The epoch under which the POST_MIGRATION record is appended.
     pub(crate) epoch: KRaftLeaderEpoch,
     /// Whether to stop before that record.
     pub(crate) dry_run: bool,
@@ -163,11 +164,11 @@ pub(crate) enum DualWriteEnd {
     ResyncRequested,
 }
 
-/// How often an append is retried because the log grew in between.
+/// How many times the append of POST_MIGRATION is tried, if the log keeps growing in between.
 const APPEND_ATTEMPTS_MAX: u32 = 50;
 
-/// The same for records that ZooKeeper has already, so that the log must take them. The limit is higher because brokers
-/// may report ISR changes all the time.
+/// How many times an append of records that ZooKeeper already has is tried. This limit is higher, because the log must
+/// take these records, and brokers may report ISR changes all the time.
 const IMPORT_ATTEMPTS_MAX: u32 = 1000;
 
 /// Follows the log from the store's position on.
@@ -177,10 +178,11 @@ pub(crate) struct DualWriter {
     epoch: KRaftLeaderEpoch,
     writer: Box<dyn StoreWriter>,
     loader: ImageLoader,
-    /// The image at the end of the last batch submitted, and the records replayed since.
+    /// The image at the end of the last batch submitted.
     before: MetadataImage,
+    /// The records replayed since `before`, which will form the next batch.
     records: Vec<VersionedRecord>,
-    /// End of the batch that a predecessor had begun (exclusive). The first batch must end there.
+    /// End (exclusive) of a batch that a previous leader had written only in part. Our first batch must end there too.
     batch_end: Option<Offset>,
     in_flight: VecDeque<InFlightBatch>,
     progress: Arc<watch::Sender<DualWriteProgress>>,
@@ -260,9 +262,9 @@ impl DualWriter {
         }
     }
 
-    /// Does the first of these that is possible: serves a request, takes over what brokers have written, submits what
-    /// the log has, or waits for an answer, a longer log, or one of the former. Requests come first, because under
-    /// steady load both the log and the brokers always have something.
+    /// Does the first of these that is possible: serves a request, imports what brokers have written, or submits the
+    /// next records of the log. If none is, it waits for one of them, or for an answer from the store. Requests come
+    /// first, because under steady load both the log and the brokers always have something.
     async fn run_once(
         &mut self,
         requests: &mut mpsc::Receiver<DualWriteRequest>,
@@ -276,6 +278,7 @@ impl DualWriter {
             return Ok(ControlFlow::Continue(()));
         }
 
+        // A postponed topic is imported once its name is free. Only a read of everything finds it again.
         let is_free = |name: &String| self.deleted_topics.check_name(name, &self.log.image()).is_ok();
         if self.postponed_topics.extract_if(.., is_free).count() > 0 {
             self.import_broker_writes(true).await?;
@@ -299,8 +302,8 @@ impl DualWriter {
             // With nothing to write there will be no acknowledgement, so check the claim explicitly.
             self.drain_and_confirm().await?;
         }
-        // In a fixed order, so that a run can be replayed. Answers come first because they make room and advance the
-        // hold.
+        // The branches are polled in a fixed order, so that a run can be replayed. Answers come first, because they
+        // make room for more batches, and let the log drop the records that ZooKeeper has (`MetadataLog::hold`).
         tokio::select! {
             biased;
             answer = wait_for_answer(&mut self.in_flight) => self.acknowledge(answer)?,
@@ -344,10 +347,11 @@ impl DualWriter {
         let _ = answer.send(SettingsTurn { changes });
         while let Some(SettingsChange { records, answer }) = asked.recv().await {
             let changed = self.change(records).await;
-            let failed = changed.as_ref().err().filter(|error| error.kind() != ErrorKind::Invalid);
-            let failed = failed.map(|error| Error::unknown(error.kind(), error.to_string()));
+            // `Invalid` concerns only this change. Any other error also ends dual-write.
+            let fatal_error = changed.as_ref().err().filter(|error| error.kind() != ErrorKind::Invalid);
+            let fatal_error = fatal_error.map(|error| Error::unknown(error.kind(), error.to_string()));
             let _ = answer.send(changed);
-            if let Some(error) = failed {
+            if let Some(error) = fatal_error {
                 return Err(error);
             }
         }
@@ -356,24 +360,26 @@ impl DualWriter {
 
     /// Writes what the log has now, and waits until ZooKeeper has it.
     async fn catch_up(&mut self) -> Result<()> {
-        // Up to here and no further: a log that grows all the time must not keep this from ending.
+        // The goal is fixed now, so that this ends even if the log grows all the time.
         let goal = self.log.image().position().end_offset;
         while self.before.position().end_offset < goal && self.submit_next_records().await? {}
         self.drain_and_confirm().await
     }
 
-    /// Submits the next records of the log. Returns whether there were any. Records of a newer epoch are left to the
-    /// next leader, even if they arrive before the news of its election: it claims with what it knows of its log, and a
-    /// marker past that would look like the marker of another log.
+    /// Submits the next records of the log. Returns whether there were any.
+    ///
+    /// Records of a newer epoch are left to the next leader, even if they arrive before the news of its election. That
+    /// leader checks the marker against its own log when it claims, and would take a marker beyond the end that it
+    /// knows for the marker of another log.
     async fn submit_next_records(&mut self) -> Result<bool> {
         let mut batches = self.log.read(self.loader.replayed_end(), RECORDS_PER_BATCH).await?;
-        let ours = batches.iter().position(|batch| batch.epoch > self.epoch).unwrap_or(batches.len());
-        if ours == 0
+        let own_batch_count = batches.iter().position(|batch| batch.epoch > self.epoch).unwrap_or(batches.len());
+        if own_batch_count == 0
             && let Some(newer) = batches.first()
         {
             return Err(newer_leader_error(newer.epoch, self.epoch));
         }
-        batches.truncate(ours);
+        batches.truncate(own_batch_count);
         if batches.is_empty() {
             return Ok(false);
         }
@@ -437,19 +443,20 @@ impl DualWriter {
         guard: &FinalizationGuard,
         epoch: KRaftLeaderEpoch,
     ) -> Result<std::result::Result<Position, Vec<FinalizationBlocker>>> {
-        let growing = Err(vec![FinalizationBlocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
+        let log_keeps_growing = Err(vec![FinalizationBlocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
         for _ in 0..APPEND_ATTEMPTS_MAX {
             self.catch_up().await?;
             if self.loader.in_transaction() {
-                return Ok(growing);
+                return Ok(log_keeps_growing);
             }
             let blockers = guard(&self.before);
             if !blockers.is_empty() {
                 return Ok(Err(blockers));
             }
 
-            // Before the record, because no controller writes to ZooKeeper after it. Brokers have taken ids just above the log's
-            // range, which has no end from now on, so the log jumps above them.
+            // Reserve before the record is appended, because no controller writes to ZooKeeper after it. Brokers have
+            // taken producer ids just above the log's range. That range has no upper limit from now on, so the log must
+            // skip those ids.
             let reserved = self.writer.reserve_producer_ids(None).await?.map(ReservedRange::to_record);
             self.writer.prepare_finalization().await?;
             let expected = self.before.position().end_offset;
@@ -469,10 +476,11 @@ impl DualWriter {
                 Err(error) => return Err(error),
             }
         }
-        Ok(growing)
+        Ok(log_keeps_growing)
     }
 
-    /// Copies into the log the settings and topics that brokers have written directly to ZooKeeper.
+    /// Copies into the log the settings and topics that brokers have written directly to ZooKeeper. With `everything`,
+    /// all of them are read, not only those for which there was a notification.
     async fn import_broker_writes(&mut self, everything: bool) -> Result<()> {
         self.catch_up().await?;
         self.check_first_configs().await?;
@@ -488,7 +496,8 @@ impl DualWriter {
         Ok(())
     }
 
-    /// Must run before each read of the settings, which would otherwise import emptied configs.
+    /// Restores the configs of new topics that a broker has emptied by accident. Must run before each read of the
+    /// settings, which would otherwise import the empty configs.
     async fn check_first_configs(&mut self) -> Result<()> {
         match &mut self.first_configs {
             Some(first_configs) => first_configs.check(&mut *self.writer).await,
@@ -514,10 +523,13 @@ impl DualWriter {
 
     /// Postpones those of these new topics whose names are still taken by deleted ones.
     async fn postpone_reused_topic_names(&mut self, names: Vec<&str>) {
-        let unseen: Vec<_> = names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
-        // It is usually a matter of milliseconds, and only reading everything finds a postponed topic again.
+        let not_yet_postponed: Vec<_> =
+            names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
+        // Wait briefly, because the deletion usually ends within milliseconds, whereas finding a postponed topic again
+        // takes a read of everything.
         let image = self.log.image();
-        _ = tokio::time::timeout(TOPIC_DELETION_WAIT, self.deleted_topics.wait_until_free(&unseen, &image)).await;
+        _ = tokio::time::timeout(TOPIC_DELETION_WAIT, self.deleted_topics.wait_until_free(&not_yet_postponed, &image))
+            .await;
         let taken = names.into_iter().filter(|name| self.deleted_topics.check_name(name, &image).is_err());
         self.postponed_topics.extend(taken.map(str::to_owned));
     }
@@ -563,7 +575,8 @@ impl DualWriter {
         Ok(end)
     }
 
-    /// Settles everything, hands out the image, and waits for the release.
+    /// Waits for all batches in flight, answers with the image that ZooKeeper then holds, and waits until the pause is
+    /// released.
     async fn pause(&mut self, request: HoldRequest) -> Result<()> {
         self.drain_and_confirm().await?;
         if request.answer.send(Ok(self.before.clone())).is_ok() {
@@ -590,14 +603,14 @@ impl DualWriter {
         Ok(())
     }
 
-    /// Merges log batches into batches for the store, but never across the end of the batch that a predecessor had
-    /// begun, nor in the middle of a transaction. What can't be cut yet waits for the next turn.
+    /// Merges log batches into batches for the store. A merged batch never reaches past `batch_end`, and never ends in
+    /// the middle of a transaction. Records that can't form a batch yet are kept for the next call.
     fn merge(&mut self, batches: Vec<LogBatch>) -> Result<Vec<MetadataBatch>> {
         let mut merged = Vec::new();
         let count = batches.len();
         for (index, batch) in batches.into_iter().enumerate() {
-            // A topic that a broker created exists in ZooKeeper, but neither image has it if it was created and deleted
-            // within one batch.
+            // Start a new batch before the deletion of a topic that the pending records create. Otherwise neither image
+            // of the batch would have that topic, and if a broker created it, its znodes would stay in ZooKeeper.
             if self.batch_end.is_none() && shared_settings::deletes_topic_created_in(&batch.records, &self.records) {
                 merged.extend(self.cut());
             }
@@ -636,12 +649,12 @@ impl DualWriter {
 
     async fn acknowledge_ready_answers(&mut self) -> Result<()> {
         loop {
-            let at_hand = tokio::select! {
+            let ready_answer = tokio::select! {
                 biased;
                 answer = wait_for_answer(&mut self.in_flight) => Some(answer),
                 () = std::future::ready(()) => None,
             };
-            match at_hand {
+            match ready_answer {
                 Some(answer) => self.acknowledge(answer)?,
                 None => return Ok(()),
             }
@@ -694,8 +707,10 @@ async fn wait_for_answer(in_flight: &mut VecDeque<InFlightBatch>) -> BatchAnswer
     answer
 }
 
-/// Appends what `choose` makes of the newest image, at the end of the log. No other task writes settings into the log,
-/// but it may grow otherwise.
+/// Appends the records that `choose` returns for the newest image, exactly at the end of that image. If other records
+/// come first, it chooses again. Returns the new end of the log, or `None` if `choose` returns no records.
+///
+/// No other task writes settings into the log, but records of other kinds may be appended at any time.
 pub(crate) async fn append_at_the_end(
     log: &dyn MetadataLog,
     epoch: KRaftLeaderEpoch,
@@ -741,8 +756,8 @@ pub(crate) async fn has_records_after(log: &dyn MetadataLog, position: Position)
 
 /// The image at exactly `position`, rebuilt from the nearest older one; `None` if the log no longer has one.
 pub(crate) async fn rebuild_image_at(log: &dyn MetadataLog, position: Position) -> Result<Option<MetadataImage>> {
-    let Some(below) = log.read_image_at_most(position.end_offset).await? else { return Ok(None) };
-    let mut loader = ImageLoader::new(below);
+    let Some(older_image) = log.read_image_at_most(position.end_offset).await? else { return Ok(None) };
+    let mut loader = ImageLoader::new(older_image);
     while loader.replayed_end() < position.end_offset {
         let batches = log.read(loader.replayed_end(), RECORDS_PER_BATCH).await?;
         // There is no batch, or one that reaches past the position, so the position is not a batch boundary of this

@@ -55,7 +55,7 @@ pub enum FinalizationBlocker {
     },
     /// The brokers in `/brokers/ids` are unknown at the moment.
     BrokersUnknown,
-    /// Another controller has the flag, or has not announced it: a sentence.
+    /// Another controller has the flag, or has not announced whether it has. The text says which.
     Controller(String),
     /// Znodes differ from what the log says.
     Divergent {
@@ -149,8 +149,9 @@ pub struct FinalizeOptions {
 }
 
 /// The application's own conditions for the end of the migration, for example that every broker still has its messages.
-/// They are checked before each attempt, whether an operator has asked for it or the flags are gone, and only after the store
-/// has been asked what brokers have written. Dual-write goes on meanwhile, so the check may wait for brokers.
+/// They are checked before each attempt to finalize, whether an operator has asked for it or no controller has the flag
+/// any more. By then, what brokers have written to the store has been imported into the log. Dual-write goes on during
+/// the check, so it may wait for brokers.
 #[async_trait]
 pub trait FinalizationCheck: Send + Sync {
     /// What prevents the finalization: a text for each reason, with the way to remove it. A condition that can't be
@@ -158,7 +159,7 @@ pub trait FinalizationCheck: Send + Sync {
     async fn find_objections(&self, options: FinalizeOptions) -> Vec<String>;
 }
 
-/// The refusal, if there is a check and it objects.
+/// Runs the application's check, if there is one. Returns a refusal if it objects.
 pub(crate) async fn run_finalization_check(
     check: Option<&dyn FinalizationCheck>,
     options: FinalizeOptions,
@@ -210,7 +211,8 @@ fn add_remaining_brokers(
         }
     }
 
-    // There is no list of all brokers, so the replica assignments serve as one (KIP-866, S48).
+    // ZooKeeper has no list of all brokers, including those that are down, so the replica assignments serve as one
+    // (KIP-866, S48).
     for (id, replicas) in replicas {
         if present.contains_key(&id) {
             continue;

@@ -32,13 +32,15 @@ use tokio::time::Instant;
 /// How long a broker may take between its check and its write. It usually takes a few milliseconds.
 const BROKER_WRITE_WAIT: Duration = Duration::from_millis(200);
 
-/// The longest that brokers are kept waiting for the config check, because leader changes are delayed along with the topic.
+/// The longest that a new topic is withheld from brokers for the check of its configs. It is short, because leader
+/// changes are delayed along with the topic.
 const WITHHELD_MAX: Duration = Duration::from_secs(1);
 
-/// How often the configs are put back. Each broker empties them at most once, and a write may be lost.
+/// How many times the configs are put back. Each broker empties them at most once, and a write may be lost.
 const ATTEMPTS_MAX: usize = 10;
 
-/// What brokers in ZooKeeper mode may know. The task that sends them metadata shares it with the dual writer.
+/// Tracks which topics the brokers in ZooKeeper mode may know. The task that sends them metadata shares it with the
+/// dual writer.
 #[derive(Clone)]
 pub(crate) struct TopicDisclosure(Arc<watch::Sender<DisclosureProgress>>);
 
@@ -66,8 +68,8 @@ impl TopicDisclosure {
             |progress: &DisclosureProgress| progress.checked_exclusive.is_none_or(|checked| checked >= end);
         let mut progress = self.0.subscribe();
         let must_wait = {
-            let now = progress.borrow();
-            !is_checked(&now) && new_topics_with_configs(&now.disclosed, image).next().is_some()
+            let current = progress.borrow();
+            !is_checked(&current) && new_topics_with_configs(&current.disclosed, image).next().is_some()
         };
         if must_wait && tokio::time::timeout(WITHHELD_MAX, progress.wait_for(is_checked)).await.is_err() {
             tracing::debug!("brokers learn of a new topic before its configs were checked, because ZooKeeper is slow");
@@ -87,6 +89,7 @@ impl TopicDisclosure {
         self.0.send_modify(|progress| progress.checked_exclusive = end_exclusive);
     }
 
+    /// Whether no broker can know a topic of this name yet.
     fn is_withheld(&self, topic: &str) -> bool {
         self.0.borrow().disclosed.topics().id(topic).is_none()
     }
@@ -108,11 +111,13 @@ fn has_configs(image: &MetadataImage, topic: &Arc<str>) -> bool {
     image.config(&ConfigResource::topic(Arc::clone(topic))).is_some()
 }
 
-/// The dual writer's part, if brokers write settings too. Brokers wait for nothing once it is dropped.
+/// The dual writer's side of the protection: checks the configs of new topics before brokers learn of them. It exists
+/// only if brokers write settings too. Once it is dropped, no topic is withheld from brokers any more.
 pub(crate) struct FirstConfigs {
     disclosure: TopicDisclosure,
     /// What ZooKeeper has acknowledged.
     written: MetadataImage,
+    /// The new topics whose configs have yet to be checked.
     unchecked: BTreeMap<TopicId, Arc<str>>,
     /// When the newest of them may be checked.
     due: Instant,
@@ -132,7 +137,8 @@ impl FirstConfigs {
         !self.unchecked.is_empty()
     }
 
-    /// ZooKeeper has acknowledged `image`.
+    /// Records that ZooKeeper has acknowledged `image`, and schedules the check of the new topics that brokers don't
+    /// know yet.
     pub(crate) fn note_written(&mut self, image: &MetadataImage) {
         for (id, name) in
             new_topics_with_configs(&self.written, image).filter(|(_, name)| self.disclosure.is_withheld(name))
@@ -144,20 +150,21 @@ impl FirstConfigs {
         self.publish();
     }
 
-    /// Leaves out topics that were taken over from ZooKeeper, because a tool that has created one there may change its
-    /// configs at once.
+    /// Excludes from the check topics that were imported from ZooKeeper, because a tool that has created one there may
+    /// change its configs at once, on purpose.
     pub(crate) fn leave_out(&mut self, topics: &BTreeSet<TopicId>) {
         self.unchecked.retain(|id, _| !topics.contains(id));
         self.publish();
     }
 
-    /// Applies the module's table to the new topics. Nothing may be in flight.
+    /// Checks the configs of the new topics, and restores them as the module's table says. No batch may be in flight.
     pub(crate) async fn check(&mut self, writer: &mut dyn StoreWriter) -> Result<()> {
         if !self.has_unchecked() {
             return Ok(());
         }
         tokio::time::sleep_until(self.due).await;
-        // So that the server that answers the reads has what brokers have written until now.
+        // The barrier makes sure that the ZooKeeper server that answers the reads has all that brokers have written so
+        // far.
         writer.barrier().await?;
 
         let Some(settings) = writer.shared_settings() else { return Ok(()) };
@@ -167,7 +174,8 @@ impl FirstConfigs {
 
         for _ in 0..ATTEMPTS_MAX {
             let mut empty = settings.find_empty_configs(image, topics).await?;
-            // Only after the read, because what brokers learn later can't be the cause of what it has found.
+            // This is tested after the read, because a broker that knew the topic by then may have emptied its configs
+            // on purpose.
             empty.retain(|config| self.disclosure.is_withheld(&config.topic));
             if empty.is_empty() {
                 break;
@@ -183,6 +191,7 @@ impl FirstConfigs {
         Ok(())
     }
 
+    /// Lets brokers learn of the topics in `written`, unless one of them is still unchecked.
     fn publish(&self) {
         if !self.has_unchecked() {
             self.disclosure.note_checked(Some(self.written.position().end_offset));

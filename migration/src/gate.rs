@@ -91,7 +91,7 @@ pub struct GateStatus {
     pub lag: Option<StoreLag>,
     /// How far ZooKeeper may be behind.
     pub budget: DivergenceBudget,
-    /// How long administrative writes have had to wait, in milliseconds; `None` while they need not.
+    /// For how long the gate has been closed to administrative writes, in milliseconds; `None` while it is open.
     pub closed_ms: Option<u64>,
     /// Writes that are waiting now.
     pub waiting: u64,
@@ -122,8 +122,11 @@ struct GateState {
 #[derive(Debug, Default)]
 struct GateCounters {
     alarm: LagAlarm,
+    /// The number of writes that are waiting now.
     waiting: u64,
+    /// When `waiting` last rose from zero.
     waiting_since: Duration,
+    /// The total length of the past periods in which any write was waiting.
     blocked: Duration,
     waited: u64,
     timed_out: u64,
@@ -140,7 +143,7 @@ impl GateState {
 }
 
 impl Gate {
-    /// A gate that knows only this observation.
+    /// Creates a gate whose first observation is `first`.
     pub fn new(first: GateObservation, budget: DivergenceBudget) -> Self {
         let (seen, _) = watch::channel(first);
         let shared = GateState { budget, observation: seen, counters: Mutex::default(), start: Instant::now() };
@@ -188,15 +191,15 @@ impl Gate {
         }
     }
 
-    /// Waits until a write of this class may be made, at most `wait_max`. A class that never waits is answered at once,
-    /// whatever else is waiting. Dropping the future gives up the place, with no other effect.
+    /// Waits until a write of this class may be made, for at most `wait_max`. A class that never waits is answered at
+    /// once, whatever else is waiting. Dropping the future just ends the wait.
     ///
     /// # Errors
     /// `Refused` in a phase that does not allow the write, even if the phase begins while it waits. `TimedOut` after
     /// `wait_max`.
     pub async fn pass(&self, class: WriteClass, wait_max: Duration) -> Result<GatePass, GateError> {
         let mut updates = self.shared.observation.subscribe();
-        // Reading holds a lock, so it must end before anything else happens.
+        // `borrow_and_update` holds a lock, so the value is copied out at once.
         let seen = *updates.borrow_and_update();
         if let Some(answer) = self.answer(seen, class, Duration::ZERO) {
             return answer;
@@ -221,7 +224,7 @@ impl Gate {
         }
     }
 
-    /// The same without waiting: `None` if the write would have to wait. It does not count as a waiting write.
+    /// Like [`Self::pass`], but returns `None` if the write would have to wait. It does not count as a waiting write.
     ///
     /// # Errors
     /// `Refused`, as [`Self::pass`].
@@ -230,6 +233,7 @@ impl Gate {
         self.answer(seen, class, Duration::ZERO).transpose()
     }
 
+    /// The result of [`Self::pass`] for this observation; `None` if the write must wait.
     fn answer(
         &self,
         seen: GateObservation,
@@ -264,12 +268,13 @@ impl Gate {
         }
     }
 
-    /// The figures.
+    /// The gate's present state and metrics.
     pub fn status(&self) -> GateStatus {
         let GateObservation { phase, lag } = *self.shared.observation.borrow();
         let now = self.shared.now();
         let counters = self.shared.lock_counters();
-        let present = if counters.waiting > 0 { now.saturating_sub(counters.waiting_since) } else { Duration::ZERO };
+        let current_wait =
+            if counters.waiting > 0 { now.saturating_sub(counters.waiting_since) } else { Duration::ZERO };
         GateStatus {
             phase,
             lag,
@@ -278,7 +283,7 @@ impl Gate {
             waiting: counters.waiting,
             waited: counters.waited,
             timed_out: counters.timed_out,
-            zookeeper_blocking_kraft_ms: millis(counters.blocked + present),
+            zookeeper_blocking_kraft_ms: millis(counters.blocked + current_wait),
         }
     }
 
@@ -299,10 +304,10 @@ impl Gate {
         let mut meter = LagMeter::default();
         loop {
             // ZooKeeper's position is read first, so the lag may come out slightly too large, but never too small.
-            let at = store_position(&status.borrow_and_update()).map(|position| position.end_offset);
+            let store_end = store_position(&status.borrow_and_update()).map(|position| position.end_offset);
             let image = log.image();
             let log_end = image.position().end_offset;
-            let lag = meter.observe(log_end, at, self.shared.now());
+            let lag = meter.observe(log_end, store_end, self.shared.now());
             self.update(GateObservation { phase: LogPhase::of(&image), lag });
             tokio::select! {
                 changed = status.changed() => if changed.is_err() {
@@ -317,7 +322,7 @@ impl Gate {
     }
 }
 
-/// A place among the waiting writes, given up when dropped.
+/// Counts a write as waiting, until it is dropped.
 struct WaitTicket<'a> {
     shared: &'a GateState,
     since: Duration,

@@ -33,7 +33,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The feature `contract` adds these two, and the test suites for stores and logs. `examples/file_store.rs` is a whole store.
+//! The feature `contract` adds `MemLog` and `MemStore`, and the test suites for stores and logs.
+//! `examples/file_store.rs` is a complete store.
 
 mod authority;
 mod builder;

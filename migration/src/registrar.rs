@@ -113,17 +113,17 @@ impl BrokerRegistrar {
             }
             let image = self.log.image();
             let RegistrationPlan { mut changes, kept_out } = self.decide(&image);
-            let at = image.position();
+            let log_end = image.position();
             self.report.send_if_modified(|report| {
-                let news = report.kept_out != kept_out;
-                if news {
+                let kept_out_has_changed = report.kept_out != kept_out;
+                if kept_out_has_changed {
                     for broker in &kept_out {
                         tracing::warn!(%broker, "a broker is not registered in the metadata log, or stays fenced");
                     }
                 }
-                let moved = std::mem::replace(&mut report.log_end, at) != at;
+                let log_has_moved = std::mem::replace(&mut report.log_end, log_end) != log_end;
                 report.kept_out = kept_out;
-                news || moved
+                kept_out_has_changed || log_has_moved
             });
             changes.truncate(CHANGES_PER_APPEND);
             next = if changes.is_empty() { RegistrarStep::Wait } else { self.write(&changes, &image).await };
@@ -140,7 +140,7 @@ impl BrokerRegistrar {
         plan_registrations(&view)
     }
 
-    /// Writes what was decided on `image`, at its end and nowhere else.
+    /// Appends the changes that were decided on `image`. The append fails if the log has grown since that image.
     async fn write(&self, changes: &[PlannedChange], image: &MetadataImage) -> RegistrarStep {
         let base = image.position().end_offset;
         let append = AppendRequest {
@@ -172,7 +172,7 @@ impl BrokerRegistrar {
                 match (kind, self.wait_for_pending_appends().await) {
                     // The log refuses the records themselves.
                     (ErrorKind::Invalid | ErrorKind::Unsupported, _) => RegistrarStep::Wait,
-                    // Whether the append happened shows in the image; a loss of leadership shows next.
+                    // The next round sees in the image whether the append happened, and notices a lost leadership.
                     _ => RegistrarStep::Pause,
                 }
             }
@@ -187,15 +187,15 @@ impl BrokerRegistrar {
         }
     }
 
-    /// The leadership, as long as this controller holds it.
+    /// Returns the present leader and epoch, or an error if this controller no longer leads.
     async fn check_leads(&self) -> Result<LeaderAndEpoch> {
-        let now = self.log.wait_for_leadership(None).await?;
-        self.check_still_leads(now).map(|()| now)
+        let current = self.log.wait_for_leadership(None).await?;
+        self.check_still_leads(current).map(|()| current)
     }
 
-    fn check_still_leads(&self, now: LeaderAndEpoch) -> Result<()> {
+    fn check_still_leads(&self, current: LeaderAndEpoch) -> Result<()> {
         let KraftLeadership { id, epoch } = self.leadership;
-        if now.epoch == epoch && now.leader == Some(id) && now.active {
+        if current.epoch == epoch && current.leader == Some(id) && current.active {
             return Ok(());
         }
         let message = format!("node {id} no longer leads the log in epoch {epoch}, so it can't register brokers");
@@ -212,7 +212,7 @@ impl BrokerRegistrar {
             () = wait_for_change(sessions) => Ok(()),
             () = wait_for_change(settings) => Ok(()),
             end = self.log.wait_for_commit(seen) => end.map(drop),
-            now = self.log.wait_for_leadership(Some(known)) => self.check_still_leads(now?),
+            current = self.log.wait_for_leadership(Some(known)) => self.check_still_leads(current?),
         }
     }
 
@@ -224,7 +224,7 @@ impl BrokerRegistrar {
                 ErrorKind::Corrupt => Err(error),
                 _ => Ok(()),
             }),
-            now = self.log.wait_for_leadership(Some(known)) => self.check_still_leads(now?),
+            current = self.log.wait_for_leadership(Some(known)) => self.check_still_leads(current?),
         }
     }
 }

@@ -10,9 +10,9 @@ use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 
-/// Whether the leader `own`, which has not reached ZooKeeper for `unreachable_for`, should resign: if that is longer than
-/// `patience`, and another voter announces that it reaches ZooKeeper. If none does, another leader would be no better;
-/// and a log in `state` POST_MIGRATION or NONE does not need ZooKeeper.
+/// Whether the leader with the id `own` should resign. It should if it has not reached ZooKeeper for `patience` or
+/// longer, and another voter announces that it does reach ZooKeeper; otherwise another leader would be no better. It
+/// never should if the log's `state` is POST_MIGRATION or NONE, because such a log does not need ZooKeeper.
 pub(crate) fn should_resign(
     state: ZkMigrationState,
     own: NodeId,

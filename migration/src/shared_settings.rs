@@ -17,7 +17,7 @@ use metadata_core::record::{ConfigRecord, MetadataRecord, PartitionRecord, Topic
 
 use crate::copy::is_transaction_record;
 
-/// What others have written, however much it is, divided into appends that a log accepts.
+/// Divides the records that others have written into ZooKeeper, however many, into appends that a log accepts.
 pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>> {
     let mut gathered = AppendChunker::default();
     let mut appends = Vec::new();
@@ -25,7 +25,7 @@ pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<Versi
         let name = record.record.name();
         match gathered.add(record) {
             Ok(full) => appends.extend(full),
-            // The reader of ZooKeeper keeps such records back, and `status` names them.
+            // The reader of ZooKeeper does not return such records, and `status` names them, so this is not expected.
             Err(error) => tracing::error!(%error, record = name, "a record from ZooKeeper does not fit into a log"),
         }
     }
@@ -143,8 +143,8 @@ fn is_orphaned_config(config: &ConfigRecord, delta: &MetadataDelta, refused_topi
     delta.image().topics().id(name).is_none() || refused_topics.iter().any(|topic| topic.name == *name)
 }
 
-/// The topics with a replica on a node that is no broker. A broker that creates a topic takes the controller for another
-/// broker, and spreads the replicas over it too.
+/// The topics with a replica on a node that is not a broker. A broker that creates a topic takes the controller for
+/// another broker, and spreads the replicas over it too.
 fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTreeSet<TopicId> {
     let is_no_broker = |id: &NodeId| image.cluster().broker(*id).is_none();
     let topics = written.iter().filter_map(|record| match &record.record {
@@ -154,16 +154,24 @@ fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTree
     topics.collect()
 }
 
-/// A partition that a broker created. With a `placer` it gets other replicas: that is done for all partitions of a misplaced
-/// topic, because replacing single replicas would leave leaders uneven, and replicas in the same rack. No broker has a
-/// replica yet, so all live ones are in sync.
-fn place_partition(made: &PartitionRecord, image: &MetadataImage, placer: Option<&ReplicaPlacer>) -> PartitionRecord {
+/// Chooses the leader and the ISR of a partition that a broker created. No broker has a replica yet, so all live
+/// replicas are in sync.
+///
+/// With a `placer`, the partition also gets new replicas. That is done for all partitions of a misplaced topic, because
+/// replacing single replicas would spread the leaders unevenly, and put replicas into the same rack.
+fn place_partition(
+    created: &PartitionRecord,
+    image: &MetadataImage,
+    placer: Option<&ReplicaPlacer>,
+) -> PartitionRecord {
     let live = |id: &NodeId| {
         image.cluster().broker(*id).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
     };
     let replicas = match placer {
-        Some(placer) => placer.place_best_effort(made.partition_id, start_index(made.topic_id), made.replicas.len()),
-        None => made.replicas.clone(),
+        Some(placer) => {
+            placer.place_best_effort(created.partition_id, start_index(created.topic_id), created.replicas.len())
+        }
+        None => created.replicas.clone(),
     };
     let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
     PartitionRecord {
@@ -171,7 +179,7 @@ fn place_partition(made: &PartitionRecord, image: &MetadataImage, placer: Option
         // If none is alive, the first that comes back leads.
         isr: if in_sync.is_empty() { replicas.clone() } else { in_sync },
         replicas,
-        ..made.clone()
+        ..created.clone()
     }
 }
 

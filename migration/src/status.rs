@@ -45,7 +45,7 @@ pub struct MigrationStatus {
     pub claimed: Option<ClaimGrant>,
     /// Why the migration is waiting; `None` while it makes progress.
     pub reason: Option<WaitReasons>,
-    /// The same reason, with its times.
+    /// `reason` again, with the time since when the migration waits, and that of its next attempt.
     pub waiting: Option<WaitCause>,
     /// What an operator should fix although the migration goes on, a sentence each.
     pub warnings: Vec<String>,

@@ -37,7 +37,8 @@ const DIFFERING_COPIES_MAX: u32 = 5;
 /// How many of the entities that differ are named.
 const DIFFERENCES_NAMED: usize = 5;
 
-/// Compares what a copy has loaded with the store, because the full sync after the copy deletes whatever that has missed.
+/// Compares what a copy has loaded with the store, because the full sync after the copy deletes whatever the copy has
+/// missed.
 pub(crate) struct CopyCheck {
     projection: Arc<dyn StoreProjection>,
     differing_copies: AtomicU32,
@@ -48,11 +49,12 @@ impl CopyCheck {
         Self { projection, differing_copies: AtomicU32::new(0) }
     }
 
-    /// Checks that the store holds exactly what its load, which returned `position`, has given to `loaded`.
+    /// Checks that the store holds exactly the metadata in `loaded`. `position` is the position that the load returned.
     ///
     /// # Errors
-    /// `Unavailable`, so that the copy is made again: the brokers have no controller until one has succeeded. `Invalid` once
-    /// that has not helped several times. Or the error of the comparison.
+    /// `Unavailable` if they differ, so that the copy is made again, because the brokers have no controller until a
+    /// copy has succeeded. `Invalid` once [`DIFFERING_COPIES_MAX`] copies in a row have differed. Or the error of the
+    /// comparison.
     pub(crate) async fn confirm(&self, loaded: LoadedContent, position: Position) -> Result<()> {
         let Some(difference) = self.find_difference(loaded, position).await? else {
             self.differing_copies.store(0, Ordering::Relaxed);

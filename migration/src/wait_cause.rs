@@ -22,7 +22,7 @@ impl WaitReasons {
         Some(Self { reasons, awaits_takeover: false })
     }
 
-    /// A reason that the order to take over would end.
+    /// A reason to wait that ends when the operator orders the takeover.
     pub(crate) fn awaiting_takeover(reason: &str) -> Self {
         Self { reasons: vec![reason.to_owned()], awaits_takeover: true }
     }

@@ -96,8 +96,9 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Resu
     let Some(body) = bytes.strip_prefix(&[FORMAT, kind as u8, VERSION]) else {
         return Err(CodecError::Header { expected: kind, found: bytes.iter().take(3).copied().collect() });
     };
-    // bincode reserves the announced length of a text, up to its limit, before it finds that the text is missing. The limit
-    // can't be the length of the body, because it must be a constant, and a number of one byte counts as eight.
+    // bincode allocates the announced length of a string, up to its limit, before it finds that the bytes are missing.
+    // So a small body is decoded with a small limit. The limit can't be the body's own length, because it must be a
+    // constant, and because bincode counts a number that is encoded in one byte as eight.
     let (value, read) = match body.len() {
         ..=0x1000 => bincode::serde::decode_from_slice(body, config::<{ 0x1000 * 16 }>())?,
         0x1001..=0x1_0000 => bincode::serde::decode_from_slice(body, config::<{ 0x1_0000 * 16 }>())?,

@@ -1,4 +1,5 @@
-//! Decides what a follower that is not a member of the quorum gets: batches, a snapshot, or the place where its log diverges.
+//! Decides what a fetch returns to a follower that is not a member of the quorum, such as a broker: batches, a
+//! snapshot, or the place where its log diverges.
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::leadership::LogExtent;
@@ -16,14 +17,15 @@ pub(crate) enum FollowerPosition {
 }
 
 /// Whether the epochs alone show that a follower's log is a prefix of ours. This is the common case, in which there is
-/// no need to look for snapshots. An empty follower is better served with a snapshot, if there is one.
+/// no need to look for snapshots. False for an empty follower, because that is better served with a snapshot.
 pub(crate) fn is_prefix_by_epochs(
     extent: &LogExtent,
     start: Offset,
     FollowerEnd { offset, epoch }: FollowerEnd,
 ) -> bool {
-    let ours = end_of_epoch(extent, epoch);
-    offset > Offset::ZERO && offset >= start && ours.is_some_and(|(ours, end)| ours == epoch && end >= offset)
+    let our_epoch_end = end_of_epoch(extent, epoch);
+    let has_same_records = our_epoch_end.is_some_and(|(our_epoch, end)| our_epoch == epoch && end >= offset);
+    offset > Offset::ZERO && offset >= start && has_same_records
 }
 
 /// Determines how a follower's log relates to ours. `start` is the first offset of our log (inclusive), and `snapshots`
@@ -62,13 +64,13 @@ pub(crate) fn locate_follower(
 
 /// The newest epoch of the log that is not newer than `epoch`, and where it ends (exclusive).
 fn end_of_epoch(extent: &LogExtent, epoch: KRaftLeaderEpoch) -> Option<(KRaftLeaderEpoch, Offset)> {
-    let newer = extent.epochs.partition_point(|(ours, _)| *ours <= epoch);
-    let (ours, _) = extent.epochs.get(newer.checked_sub(1)?)?;
-    let end = match extent.epochs.get(newer) {
+    let next_index = extent.epochs.partition_point(|(our_epoch, _)| *our_epoch <= epoch);
+    let (our_epoch, _) = extent.epochs.get(next_index.checked_sub(1)?)?;
+    let end = match extent.epochs.get(next_index) {
         Some((_, start_of_next)) => *start_of_next,
         None => extent.end_offset,
     };
-    Some((*ours, end))
+    Some((*our_epoch, end))
 }
 
 #[cfg(test)]

@@ -17,8 +17,8 @@ use metadata_core::metadata_version::MetadataVersion;
 use crate::clock::now;
 use crate::sidecar::Sidecar;
 
-/// The names that we use in a data directory. If [`format`] is interrupted, some of them remain, and it can be run
-/// again.
+/// The names that we create in a data directory. They don't prevent [`format`], so that it can be run again after an
+/// interruption.
 const OURS: [&str; 6] = [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
 
 /// The name of something in a directory that we did not create, if there is anything.

@@ -89,6 +89,7 @@ pub struct KraftLog {
     /// The term in which this member is to resign its leadership.
     pub(crate) resigning: watch::Sender<Option<u64>>,
     pub(crate) changes: MemberChanges,
+    /// The offset (inclusive) from which the log is kept for a store that lags behind.
     pub(crate) held: watch::Sender<Option<Offset>>,
     pub(crate) watermark: WatermarkCommitter,
     pub(crate) peers: Option<PeerServices>,
@@ -188,9 +189,9 @@ impl KraftLog {
     async fn wait_until_active(&self) -> Result<()> {
         let mut leadership = self.leadership.clone();
         let own = self.options.node_id;
-        // No new leader starts acting on a sealed log.
-        let leads = |present: &LeaderAndEpoch| present.leader == Some(own) && self.is_sealed();
-        let waited = leadership.wait_for(|present| present.active || leads(present));
+        // No new leader becomes active on a sealed log, so there it is enough to be elected.
+        let leads_sealed_log = |present: &LeaderAndEpoch| present.leader == Some(own) && self.is_sealed();
+        let waited = leadership.wait_for(|present| present.active || leads_sealed_log(present));
         tokio::select! {
             waited = waited => waited.map(drop).map_err(|_| self.health.error(WriteOutcome::NotApplied)),
             stopped = self.health.wait() => Err(stopped.error(WriteOutcome::NotApplied)),
@@ -216,14 +217,14 @@ impl KraftLog {
         *self.held.borrow()
     }
 
-    /// The most that ZooKeeper has confirmed to any leader of this log, as far as this member knows. The leader's store
-    /// raises it. It is committed at once, but at most four times a second.
+    /// The furthest position that ZooKeeper has confirmed to any leader of this log, as far as this member knows. The
+    /// leader's store raises it through this sender. A new value is committed at once, but at most four times a second.
     pub fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
         self.watermark.known.clone()
     }
 
     /// Waits until the store has raised [`Self::zookeeper_watermark`] to `end_offset` (exclusive end), and commits it.
-    /// From then on every leader notices a ZooKeeper that has less. There is no time limit.
+    /// From then on, every leader notices if ZooKeeper is behind that position. There is no time limit.
     ///
     /// # Errors
     /// `Unavailable`, with an unknown outcome: this member no longer leads, or the log has stopped.
@@ -244,7 +245,7 @@ impl KraftLog {
     /// `Conflict`: the log already has records. `Invalid`: the metadata version is too low for a migration. Otherwise
     /// as [`MetadataLog::append`].
     pub async fn bootstrap(&self, metadata_version: MetadataVersion, state: ZkMigrationState) -> Result<Position> {
-        let start = self.leadership.borrow().epoch;
+        let epoch = self.leadership.borrow().epoch;
         let position = self.end().await?;
         // LeaderChange batches of leaders that wrote nothing else don't count.
         if !self.is_free_of_records().await? {
@@ -264,17 +265,12 @@ impl KraftLog {
         if metadata_version.supports_zk_migration_start() {
             records = in_transaction("Bootstrap records", records);
         }
-        self.append(AppendRequest {
-            epoch: start,
-            expected: Some(position.end_offset),
-            txn: TransactionPart::None,
-            records,
-        })
-        .await
+        self.append(AppendRequest { epoch, expected: Some(position.end_offset), txn: TransactionPart::None, records })
+            .await
     }
 
-    /// What all voters announce about themselves: the port through which a migration waits for controllers. The voters
-    /// are those of Raft.
+    /// A watch on what all voters announce about themselves, through which a migration waits for the controllers. The
+    /// voters are those of Raft's membership.
     pub fn controllers(&self) -> impl ControllerWatch + use<> {
         QuorumControllers {
             own: self.options.node_id,
@@ -294,11 +290,11 @@ impl KraftLog {
         let own = self.options.node_id;
 
         let described = members.all.iter().map(|(id, member)| {
-            let known = self.peers.as_ref().and_then(|peers| peers.roster.directory_of(*id));
+            let known_directory = self.peers.as_ref().and_then(|peers| peers.roster.directory_of(*id));
             let mut described = QuorumMember {
                 id: *id,
                 address: member.address.clone(),
-                directory_id: member.directory_id.or(known),
+                directory_id: member.directory_id.or(known_directory),
                 voter: members.voters.contains(id),
                 end_offset: None,
                 silent: None,
@@ -308,10 +304,10 @@ impl KraftLog {
                 described.end_offset = Some(self.extent().end_offset);
                 described.silent = Some(Duration::ZERO);
                 described.announcement = Some(self.announcement.now());
-            } else if let Some(heard) = peer_statuses.remove(id).flatten() {
-                described.end_offset = heard.announced.as_ref().map(|announced| announced.position().end_offset);
-                described.silent = Some(heard.silent);
-                described.announcement = heard.announced.as_ref().and_then(PeerAnnouncement::announcement);
+            } else if let Some(peer) = peer_statuses.remove(id).flatten() {
+                described.end_offset = peer.announced.as_ref().map(|announced| announced.position().end_offset);
+                described.silent = Some(peer.silent);
+                described.announcement = peer.announced.as_ref().and_then(PeerAnnouncement::announcement);
             }
             described
         });
@@ -339,7 +335,7 @@ impl KraftLog {
     }
 
     /// The log's id in a data directory that no process is using; `None` if the directory never belonged to a log.
-    /// After a kill, the id of a log that had just been named may be missing.
+    /// If the process was killed just after the log got its id, that id may be missing.
     ///
     /// # Errors
     /// `Corrupt`: the file is damaged, with the place. `Unavailable`: it can't be read.
@@ -390,13 +386,14 @@ impl KraftLog {
         self.supervisor.attend(what, task)
     }
 
-    /// The folder of Raft's own log. A program may keep small files there that belong to this log, and must go with it.
+    /// The folder of Raft's own log. A program may keep small files there that belong to this log, and must be moved or
+    /// deleted with it.
     #[doc(hidden)]
     pub fn raft_dir(&self) -> std::path::PathBuf {
         self.layout.raft()
     }
 
-    /// Whether the log is sealed, so that no new leader acts on it.
+    /// Whether the log is sealed by a rollback or a hand-over, so that no new leader becomes active on it.
     #[doc(hidden)]
     pub fn is_sealed(&self) -> bool {
         self.members.borrow().sealed()
@@ -424,7 +421,7 @@ impl KraftLog {
     }
 
     /// Seals the log for all members, or unseals it. Once this returns, every later leader sees the change. Only the
-    /// leader can do it, even one that does not act because the log is sealed.
+    /// leader can do it, even one that is not active because the log is sealed.
     ///
     /// # Errors
     /// As [`Self::remove_voter`].
@@ -449,8 +446,8 @@ impl KraftLog {
         self.membership_changer()?.order(order).await
     }
 
-    /// What leaders have promised to operators, such as the permit to restart a broker. It is kept as the standing order is, and apart
-    /// from it, because the two change independently.
+    /// The record of what leaders have granted to operators, such as the permit to restart a broker. It is replicated
+    /// in the same way as the standing order, but is a separate value, because the two change independently.
     #[doc(hidden)]
     pub fn ledger(&self) -> Option<StandingOrder> {
         self.members.borrow().ledger().cloned()
@@ -465,27 +462,28 @@ impl KraftLog {
         self.membership_changer()?.set_ledger(ledger).await
     }
 
-    /// Waits for at most `within` until these members have everything in this leader's Raft log. Returns those that
-    /// have, including this one.
+    /// Waits for at most `within` until the members in `of` have everything in this leader's Raft log. Returns all
+    /// members that have it by then, including this one.
     pub async fn wait_until_replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
         let mut metrics = self.raft.metrics();
-        let wanted = metrics.borrow_watched().last_log_index;
+        let last_index = metrics.borrow_watched().last_log_index;
         let own = self.options.node_id;
-        let have = |now: &RaftMetrics| -> BTreeSet<NodeId> {
-            let others = now.replication.iter().flatten();
-            let complete = others.filter(|(_, matched)| matched.map(|matched| matched.index) >= wanted);
+        let list_up_to_date = |current: &RaftMetrics| -> BTreeSet<NodeId> {
+            let others = current.replication.iter().flatten();
+            let complete = others.filter(|(_, matched)| matched.map(|matched| matched.index) >= last_index);
             complete.map(|(id, _)| node_id(*id)).chain([own]).collect()
         };
         // A member that is not up to date in time is missing from the result.
-        let _ = tokio::time::timeout(within, metrics.wait_until(|now| have(now).is_superset(of))).await;
-        have(&metrics.borrow_watched())
+        let _ =
+            tokio::time::timeout(within, metrics.wait_until(|current| list_up_to_date(current).is_superset(of))).await;
+        list_up_to_date(&metrics.borrow_watched())
     }
 
     fn membership_changer(&self) -> Result<MembershipChanger<'_>> {
         let own = self.options.node_id;
         let LeaderAndEpoch { leader, active, .. } = *self.leadership.borrow();
-        let leads_a_sealed_one = leader == Some(own) && self.is_sealed();
-        if !active && !leads_a_sealed_one {
+        let leads_sealed_log = leader == Some(own) && self.is_sealed();
+        if !active && !leads_sealed_log {
             return Err(not_leader(leader.filter(|leader| *leader != own)));
         }
         let configured = self.options.peers.as_ref().and_then(|peers| peers.voters.get(&own).cloned());

@@ -118,13 +118,13 @@ pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<(
         let options = options.clone();
         move || recover_directory(&disk, &options)
     };
-    let found = tokio::task::spawn_blocking(recover).await.map_err(unavailable)?;
-    let found = found.map_err(|error| add_rebuild_advice(error, &options))?;
-    start(disk, options, listener, found).await
+    let recovered = tokio::task::spawn_blocking(recover).await.map_err(unavailable)?;
+    let recovered = recovered.map_err(|error| add_rebuild_advice(error, &options))?;
+    start(disk, options, listener, recovered).await
 }
 
-/// One of several voters is rebuilt from the others. Because it must not forget its votes and acknowledgements, an old
-/// copy of its directory must never take part again.
+/// Adds to a `Corrupt` error how to rebuild this controller from the others, if it has peers. The advice warns against
+/// an old copy of the directory, because a voter must never forget its votes and acknowledgements.
 fn add_rebuild_advice(error: Error, options: &KraftLogOptions) -> Error {
     if error.kind() != ErrorKind::Corrupt || options.peers.is_none() {
         return error;
@@ -230,15 +230,16 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
         None => {
             // Files of old Kafka versions have no directory id. From now on, the other controllers identify this one by
             // it.
-            let drawn = random_directory_id()?;
-            MetaProperties { directory_id: Some(drawn), ..properties }.write(disk, &path)?;
-            drawn
+            let new_id = random_directory_id()?;
+            MetaProperties { directory_id: Some(new_id), ..properties }.write(disk, &path)?;
+            new_id
         }
     };
     Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery })
 }
 
-/// Kafka refuses the directory of another topic, so we must not write to one.
+/// Checks that `partition.metadata` names the metadata topic, and writes the file if it is missing. Kafka refuses the
+/// directory of another topic, so we must not write to one.
 fn check_topic_id(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
     let path = layout.partition_metadata();
     let expected = partition_metadata();
@@ -254,7 +255,8 @@ fn check_topic_id(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
     }
 }
 
-/// A log without a sidecar was not written by this program, so nothing is written to its directory.
+/// Refuses a directory that has a Kafka log but no sidecar. This program did not write that log, so it must not change
+/// it.
 fn refuse_anothers_log(layout: &DirectoryLayout) -> Result<()> {
     if Sidecar::read(&layout.raft())?.is_some() || !format::holds_a_log(layout)? {
         return Ok(());
@@ -279,9 +281,11 @@ fn read_sidecar(disk: &FileSystem, layout: &DirectoryLayout) -> Result<Sidecar> 
     Ok(Sidecar::default())
 }
 
-/// Whatever was applied was committed, and therefore synced, so a Raft log that ends before it has lost acknowledged
-/// entries. The exception is a log that was replaced by a snapshot, if the process was stopped before the log was
-/// purged: openraft purges the rest now.
+/// Checks that Raft's log reaches the last applied entry. Whatever was applied was committed, and therefore synced, so
+/// a Raft log that ends earlier has lost acknowledged entries.
+///
+/// The exception is a log that was replaced by a received snapshot, if the process was stopped before the log was
+/// purged. openraft then purges the rest now.
 pub(crate) fn check_reaches_applied(
     layout: &DirectoryLayout,
     sidecar: &Sidecar,
@@ -305,11 +309,12 @@ pub(crate) fn check_reaches_applied(
     }
 }
 
-/// A node saves its vote in a term before it writes an entry of that term. A node that forgot its vote could vote twice
-/// in a term, or start a term again in which it was already the leader.
+/// Checks that the saved vote fits Raft's log. A node saves its vote in a term before it writes an entry of that term.
+/// A node that forgot its vote could vote twice in a term, or start a term again in which it was already the leader.
 ///
-/// In a quorum of one, the first entry exists before the first vote: without it there are no members, and the election
-/// would never end. With peers, a node that was not a member yet may have voted for another.
+/// In a quorum of one, the first entry is written before the first vote. So a vote without entries is damage: the log
+/// would have no members, and the election would never end. With peers it is not, because a node that is not a member
+/// yet may have voted for another.
 fn check_vote(layout: &DirectoryLayout, raft_log: &OpenedRaftLog, has_peers: bool) -> Result<()> {
     let voted = raft_log.term();
     let (file, reason) = match raft_log.last().map(|last| last.leader_id.term) {
@@ -325,8 +330,9 @@ fn check_vote(layout: &DirectoryLayout, raft_log: &OpenedRaftLog, has_peers: boo
     Err(FileDamage { file, position: 0, offset: None, reason }.into())
 }
 
-/// If one of Kafka's KRaft controllers took over the directory, it may have written records that Raft's log does not
-/// contain, and that would be cut. It stores its epoch in `quorum-state` before it writes any record.
+/// Refuses a directory that one of Kafka's KRaft controllers has taken over. That controller may have written records
+/// that Raft's log does not contain, and that we would cut. It is recognized by the epoch that it stores in
+/// `quorum-state` before it writes any record.
 fn check_no_foreign_leader(layout: &DirectoryLayout, raft_log: &OpenedRaftLog) -> Result<()> {
     let path = layout.quorum_state();
     let Some(epoch) = QuorumState::read_epoch(&path)? else { return Ok(()) };
@@ -365,8 +371,8 @@ fn rebuild_images(
     cache: Option<&ImageCache>,
     recovery: &mut RecoveryReport,
 ) -> Result<SidecarImages> {
-    let before = sidecar.staged.as_ref().map(|staged| Offset(staged.before.position.end_offset));
-    let latest = before.unwrap_or(log.end());
+    let offset_before_begin = sidecar.staged.as_ref().map(|staged| Offset(staged.before.position.end_offset));
+    let latest = offset_before_begin.unwrap_or(log.end());
     let base = match load_cached(log, cache, latest, recovery) {
         Some(image) => image,
         None => load_newest_snapshot(layout, log, latest)?,
@@ -374,7 +380,7 @@ fn rebuild_images(
     recovery.replayed_from = base.position().end_offset;
     let mut at_begin = base.clone();
     let end = replay(log.segments(), &layout.partition(), base, log.end(), |image| {
-        if Some(image.position().end_offset) == before {
+        if Some(image.position().end_offset) == offset_before_begin {
             at_begin = image.clone();
         }
     })?;
@@ -416,7 +422,8 @@ fn rebuild_if_damaged(
     let Err(damage) = SnapshotReader::open(&dir.join(id.file_name())).and_then(SnapshotReader::verify) else {
         return Ok(None);
     };
-    // If the log does not reach back to anything earlier, the damage is what the operator needs to know.
+    // If there is no earlier image to replay from, return the snapshot's damage, because that is what the operator
+    // needs to know.
     let from_the_start = || (log.start() == Offset::ZERO).then(MetadataImage::empty);
     let earlier = load_newest_snapshot(layout, log, id.end_offset.plus(-1)).ok().or_else(from_the_start);
     let Some(earlier) = earlier else { return Err(damage.into()) };
@@ -444,7 +451,7 @@ fn load_newest_snapshot(layout: &DirectoryLayout, log: &SegmentWriter, latest: O
     Err(LogError::from(FileDamage { file: dir, position: 0, offset: Some(log.start()), reason }).into())
 }
 
-/// A random number by which others distinguish this process from its predecessor.
+/// A random number by which other controllers distinguish this process from an earlier one with the same id.
 fn incarnation() -> Result<u64> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(unavailable)?;
@@ -480,9 +487,9 @@ async fn start(
     disk: FileSystem,
     options: KraftLogOptions,
     listener: Option<(TcpListener, TransportSecurity)>,
-    found: RecoveredDirectory,
+    recovered: RecoveredDirectory,
 ) -> Result<(KraftLog, bool)> {
-    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = found;
+    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = recovered;
     let own = raft_id(options.node_id);
     let health = LogHealth::new();
     let segments = log.segments();
@@ -569,13 +576,14 @@ async fn start(
     let members = QuorumMembers::from(raft.metrics().borrow_watched().membership_config.membership());
     let (members, members_receiver) = watch::channel(members);
     let is_only_voter = {
-        let now = members_receiver.borrow();
-        let voters: Vec<_> = if now.all.is_empty() { configured.keys().collect() } else { now.voters.iter().collect() };
+        let current = members_receiver.borrow();
+        let voters: Vec<_> =
+            if current.all.is_empty() { configured.keys().collect() } else { current.voters.iter().collect() };
         voters == [&options.node_id]
     };
     if let Some(setup) = &peer_setup {
-        let now = members_receiver.borrow();
-        let members = if now.all.is_empty() { &configured } else { &now.all };
+        let current = members_receiver.borrow();
+        let members = if current.all.is_empty() { &configured } else { &current.all };
         setup.roster.set_members(members, committed_log_id);
     }
 
@@ -720,9 +728,9 @@ async fn start_raft(
     configured: &BTreeMap<NodeId, MemberAddress>,
 ) -> Result<Raft> {
     let has_peers = network.dialer.is_some();
-    let patience = Duration::from_millis(config.election_timeout_max);
+    let election_timeout = Duration::from_millis(config.election_timeout_max);
     let raft = Raft::new(own, config, network, raft_log, machine).await.map_err(unavailable)?;
-    let started = start_voting(&raft, own, has_peers, patience, configured).await;
+    let started = start_voting(&raft, own, has_peers, election_timeout, configured).await;
     if let Err(error) = started {
         let _ = raft.shutdown().await;
         return Err(error);
@@ -730,11 +738,13 @@ async fn start_raft(
     Ok(raft)
 }
 
+/// Forms the quorum if it is new, and this controller is one of its voters. Otherwise checks that a controller without
+/// peers is the only voter.
 async fn start_voting(
     raft: &Raft,
     own: RaftNodeId,
     has_peers: bool,
-    patience: Duration,
+    election_timeout: Duration,
     configured: &BTreeMap<NodeId, MemberAddress>,
 ) -> Result<()> {
     let members: BTreeMap<_, _> = configured.iter().map(|(id, member)| (raft_id(*id), member.clone())).collect();
@@ -757,7 +767,7 @@ async fn start_voting(
         return raft.initialize(members).await.map_err(unavailable);
     }
     let raft = raft.clone();
-    let wait = patience.saturating_mul(u32::try_from(rank).unwrap_or(u32::MAX));
+    let wait = election_timeout.saturating_mul(u32::try_from(rank).unwrap_or(u32::MAX));
     drop(tokio::spawn(async move {
         tokio::time::sleep(wait).await;
         if let Ok(false) = raft.is_initialized().await
@@ -778,8 +788,8 @@ pub(crate) struct LogThreads {
 }
 
 impl LogThreads {
-    /// Waits until all threads have ended. Nothing else may still hold a handle to the first two. `last` may store an
-    /// image.
+    /// Waits until all threads have ended. All handles to Raft's log and to the state machine must have been dropped or
+    /// closed. `last` is called just before the cache is closed, and may store an image in it.
     pub(crate) async fn join(self, last: impl FnOnce(&ImageCache) + Send + 'static) {
         let join = tokio::task::spawn_blocking(move || {
             for thread in [self.applying, self.raft_log].into_iter().flatten() {
@@ -793,7 +803,7 @@ impl LogThreads {
         let _ = join.await;
     }
 
-    /// Waits until all threads have ended, and returns the reason for the stop.
+    /// Waits until all threads have ended, and returns `error`, so that a failed start leaves the directory unlocked.
     async fn end(self, error: Error) -> Error {
         self.join(|_| ()).await;
         error

@@ -58,18 +58,21 @@ pub struct KraftLogOptions {
 pub struct PeerOptions {
     /// The address to listen on, `host:port`; port 0 for any free port.
     pub listen: String,
-    /// The voters by id, with their addresses, `host:port`: Kafka's `controller.quorum.voters`. They form a new quorum
-    /// if this controller is one of them and its log is empty; all of them must have the same list of ids. Once there
-    /// is a quorum, the voters are those in its log, and only the addresses here are used, which take precedence over
-    /// those in the log. If it is not among them, this controller waits until it is added to a quorum; with TLS the leader
-    /// must be among them, because its certificate is checked against its address.
+    /// The voters by id, with their addresses, `host:port`: Kafka's `controller.quorum.voters`.
+    ///
+    /// - If this controller is one of them and its log is empty, they form a new quorum. All of them must have the same
+    ///   list of ids.
+    /// - If it is not one of them, it waits until it is added to a quorum. With TLS the leader must be listed here,
+    ///   because its certificate is checked against its address.
+    /// - Once there is a quorum, the voters are those in its log. Only the addresses are then taken from here, and they
+    ///   take precedence over those in the log.
     pub voters: BTreeMap<NodeId, String>,
     /// Heartbeat and election timeouts.
     pub timeouts: QuorumTimeouts,
     /// How connections are secured.
     pub security: PeerSecurity,
-    /// The ids of earlier logs of these controllers. A controller that still runs on one of them is refused, because a new
-    /// quorum would otherwise know it by its old directory for good.
+    /// The ids of earlier logs of these controllers. A controller that still runs on one of them is refused. Otherwise
+    /// the new quorum would remember that controller's old data directory, and refuse its new one for ever.
     pub ended_logs: BTreeSet<DirectoryId>,
 }
 
@@ -139,9 +142,9 @@ impl Default for QuorumTimeouts {
 
 impl QuorumTimeouts {
     /// A leader that has not been confirmed by a majority for this long steps down, because the others then elect a new
-    /// one. This is no guarantee: a voter that was a candidate before may be elected sooner. Two leaders are kept apart
-    /// because an append needs a majority, a read that decides something needs a confirmation, and a write to ZooKeeper
-    /// needs the current claim.
+    /// one. This does not rule out two leaders at once, because a voter that was already a candidate may be elected
+    /// sooner. That is safe: an append needs a majority, a read that decides something needs a confirmation, and a
+    /// write to ZooKeeper needs the current claim.
     pub fn unconfirmed_max(&self) -> Duration {
         self.election_min * 2
     }
@@ -149,8 +152,8 @@ impl QuorumTimeouts {
     /// Checks that the timeouts are usable.
     ///
     /// # Errors
-    /// `Invalid`: they are not in ascending order (heartbeat, `election_min`, `election_max`), or not whole
-    /// milliseconds above 0.
+    /// `Invalid`: they are not in ascending order (heartbeat, `election_min`, `election_max`), or the heartbeat is
+    /// shorter than a millisecond.
     pub fn check(&self) -> Result<()> {
         let Self { heartbeat, election_min, election_max } = self;
         if heartbeat.as_millis() > 0 && heartbeat < election_min && election_min < election_max {

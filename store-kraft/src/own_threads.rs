@@ -11,7 +11,7 @@ use metadata_core::id::NodeId;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinError;
 
-/// One thread communicates with the other controllers while the other encodes an entry of 8 MiB.
+/// Two, so that one thread can communicate with the other controllers while the other encodes an entry of 8 MiB.
 const THREADS: usize = 2;
 
 /// Dropping this ends the threads and the tasks on them.

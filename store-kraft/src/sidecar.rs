@@ -43,10 +43,10 @@ pub(crate) struct Sidecar {
     pub(crate) staged: Option<StagedTransaction>,
     /// The newest snapshot.
     pub(crate) snapshot: Option<StoredSnapshot>,
-    /// The offset (inclusive) from which the log was last kept for a store that lags behind, because after a restart it
-    /// may take a while until that store repeats its hold.
+    /// The offset (inclusive) from which the log was last kept for a store that lags behind. It is saved because after
+    /// a restart it may take a while until that store repeats its hold.
     pub(crate) hold: Option<i64>,
-    /// The most that ZooKeeper has confirmed, as of `applied`.
+    /// The furthest position that ZooKeeper has confirmed, as of `applied`.
     pub(crate) watermark: Option<StoredWatermark>,
 }
 
@@ -57,8 +57,8 @@ pub(crate) struct StagedTransaction {
     pub(crate) begin: StoredLogId,
     /// The number of its batches so far, including the Begin.
     pub(crate) batches: u32,
-    /// The state before the Begin, which is also that of any snapshot. So Raft's log stays complete from the Begin on,
-    /// and the snapshot does not have to contain the open transaction.
+    /// The state before the Begin. A snapshot that is taken while the transaction is open has this state. So Raft's log
+    /// stays complete from the Begin on, and the snapshot does not have to contain the open transaction.
     pub(crate) before: SnapshotSource,
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct SnapshotSource {
     pub(crate) membership: StoredLastMembership,
     /// The end of the Kafka log as of `applied`.
     pub(crate) position: StoredPosition,
-    /// The most that ZooKeeper has confirmed, as of `applied`.
+    /// The furthest position that ZooKeeper has confirmed, as of `applied`.
     pub(crate) watermark: Option<StoredWatermark>,
 }
 

@@ -14,7 +14,7 @@ use crate::quorum::proposal::RaftProposal;
 use crate::quorum::types::Raft;
 use crate::quorum::view::AppliedView;
 
-/// The pause between two entries that no client waits for, because under load the watermark rises with every batch.
+/// The pause between two background commits. Without it there would be an entry for every batch under load.
 const COMMIT_PAUSE: Duration = Duration::from_millis(250);
 
 /// [`ZkWatermark`] as it is stored.

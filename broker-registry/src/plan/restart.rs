@@ -4,11 +4,11 @@
 //! leader, its followers would truncate what it has lost. So a restart counts as a failure followed by a start, even if
 //! no controller saw the broker gone (`KafkaController.processBrokerChange`, "bounced brokers").
 //!
-//! | the previous run in the log | instead of registering the new run |
+//! | the previous run in the log | what is written for the new run |
 //! | --- | --- |
-//! | unfenced | it is fenced |
+//! | unfenced | nothing yet: the previous run is fenced first |
 //! | fenced, and the copy is under way, so its partitions are not in the log yet | nothing yet |
-//! | fenced, and still a leader, or in sync with one | nothing yet: the next elections take it out |
+//! | fenced, and still a leader, or in the ISR of a partition with a leader | nothing yet: the next elections remove it |
 //! | fenced, and at most in the last ISR of partitions without a leader | the new run is registered |
 
 use metadata_core::record::ZkMigrationState;

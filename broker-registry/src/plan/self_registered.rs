@@ -1,4 +1,4 @@
-//! A broker that registers itself: its requests and heartbeats decide.
+//! Plans the changes for a broker that registers itself, from its requests and heartbeats.
 
 use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::image::BrokerRegistration;
@@ -48,7 +48,7 @@ fn without_session(
     if is_duplicate(id, registered, view) {
         return fence(registered, ChangeReason::Duplicate);
     }
-    // A broker that has not been heard yet counts as alive, because this controller may only just have become active.
+    // A broker counts as alive until its session expires, because this controller may only just have become active.
     if view.sessions.has_expired(id) { fence(registered, ChangeReason::Expired) } else { None }
 }
 
@@ -64,7 +64,7 @@ fn with_session(
         Some(registered) if registered.incarnation_id == request.incarnation_id => registered,
         // It sent heartbeats, so it was registered, and has been unregistered since.
         None if session.heartbeat.is_some() => return None,
-        other => {
+        previous_run => {
             // The request may have been valid when it was sent, and no longer be.
             return match check_registration(request, view) {
                 Ok(()) => {
@@ -73,7 +73,7 @@ fn with_session(
                 }
                 Err(refusal) => {
                     planned.kept_out.push(UnreadyBroker { id, reason: UnreadyReason::Refused(refusal) });
-                    other.and_then(|previous| fence(previous, ChangeReason::Unfit))
+                    previous_run.and_then(|previous| fence(previous, ChangeReason::Unfit))
                 }
             };
         }
@@ -99,8 +99,9 @@ fn with_session(
     decided.filter(|(_, reason)| *reason != ChangeReason::CaughtUp || !lacks_zookeeper(id, registered, view))
 }
 
-/// Whether a broker in ZooKeeper mode is known to have no session there, for example after a long pause. It reads
-/// ZooKeeper while it handles LeaderAndIsr, and if that fails, it follows no leader until the next election.
+/// Whether a broker in ZooKeeper mode is known to have lost its ZooKeeper session, for example after a long pause. Such
+/// a broker stays fenced, because it reads ZooKeeper while it handles LeaderAndIsr. If that read fails, it follows no
+/// leader until the next election.
 fn lacks_zookeeper(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
     registered.is_migrating_zk_broker && view.watched.is_some_and(|brokers| !brokers.contains_key(&id))
 }
@@ -121,8 +122,8 @@ fn decide_from_heartbeat(
     if heartbeat.want_shutdown {
         // Fence it as it leaves: clients are no longer sent there, and the next process with its id need not wait for
         // the session to end.
-        let can_say_so = version >= MetadataVersion::V3_3_IV3;
-        if session.shutdown_progress == Some(ShutdownProgress::MayStop) || !can_say_so {
+        let supports_controlled_shutdown = version >= MetadataVersion::V3_3_IV3;
+        if session.shutdown_progress == Some(ShutdownProgress::MayStop) || !supports_controlled_shutdown {
             return fence(registered, ChangeReason::ShutsDown);
         }
         if registered.fenced || registered.in_controlled_shutdown {

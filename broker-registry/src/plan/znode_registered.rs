@@ -1,4 +1,4 @@
-//! A broker that never registers itself: its znode decides.
+//! Plans the changes for a broker that never registers itself, from its znode in `/brokers/ids`.
 
 use std::collections::BTreeMap;
 
@@ -44,11 +44,11 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
     }
 
     let Some(wanted) = registration(id, presence, view) else { return };
-    let own = RegistrationEpoch::Known(wanted.epoch);
+    let znode_epoch = RegistrationEpoch::Known(wanted.epoch);
     let changed = match registered {
-        None => Some((register(wanted, own), ChangeReason::Appeared)),
+        None => Some((register(wanted, znode_epoch), ChangeReason::Appeared)),
         Some(previous) if previous.incarnation_id != wanted.incarnation_id => {
-            Some((register(wanted, own), ChangeReason::Restarted))
+            Some((register(wanted, znode_epoch), ChangeReason::Restarted))
         }
         Some(previous) if !has_same_content(previous, &wanted) => {
             let wanted = BrokerRegistration {

@@ -124,16 +124,18 @@ pub enum RegistrationRefusal {
     /// It starts in KRaft mode for the first time, has replicas, and the embedding controller has never compared its topic
     /// ids with the log's.
     TopicIdsNotCompared,
-    /// It comes in KRaft mode from ZooKeeper mode, or is new, and has a metadata log, which may be that of another quorum.
+    /// It is new, or switches from ZooKeeper mode to KRaft mode, but already has a metadata log, which may belong to
+    /// another quorum.
     LogOfAnotherAttempt,
-    /// It comes in KRaft mode from ZooKeeper mode, or is new, and has not shown yet whether it has a metadata log.
+    /// It is new, or switches from ZooKeeper mode to KRaft mode, and has not fetched the metadata log yet. So it is
+    /// not known whether it already has one.
     LogNotRequested,
     /// It registers in KRaft mode without the Java agent, and brokers before Kafka 3.5 take part in the migration.
     AgentMissing,
 }
 
 impl RegistrationRefusal {
-    /// Its name for programs.
+    /// The stable code by which scripts recognize this refusal.
     #[doc(hidden)]
     pub fn code(&self) -> MessageCode {
         match self {

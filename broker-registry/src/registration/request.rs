@@ -30,7 +30,8 @@ pub struct RegistrationRequest {
 }
 
 impl RegistrationRequest {
-    /// The request that led to a registration. A registered broker has passed the check of the cluster id.
+    /// Rebuilds the request that led to a registration. The log does not have the broker's cluster id, but a registered
+    /// broker has passed that check, so it must be `cluster_id`.
     pub(crate) fn of_registered(id: NodeId, registration: &BrokerRegistration, cluster_id: &str) -> Self {
         Self {
             id,

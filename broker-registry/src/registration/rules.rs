@@ -50,16 +50,16 @@ fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> Regis
 fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let id = request.id;
     // Kafka: `BrokerHeartbeatManager.hasValidSession`, which is never true for a fenced broker. A fenced broker serves
-    // no clients, so the process that asked last counts. After a failover no broker has been heard yet, so an unfenced
-    // one counts as alive until its session has expired.
-    let lives_elsewhere = view.registered_by_itself(id).is_some_and(|registered| {
-        let is_heard = match view.sessions.live(id) {
+    // no clients, so the process that asked last may replace it. After a failover no broker has sent a heartbeat yet,
+    // so an unfenced one counts as alive until its session has expired.
+    let is_other_process_alive = view.registered_by_itself(id).is_some_and(|registered| {
+        let has_session = match view.sessions.live(id) {
             Some(session) => session.request.incarnation_id == registered.incarnation_id,
             None => !view.sessions.has_expired(id),
         };
-        !registered.fenced && registered.incarnation_id != request.incarnation_id && is_heard
+        !registered.fenced && registered.incarnation_id != request.incarnation_id && has_session
     });
-    if lives_elsewhere {
+    if is_other_process_alive {
         return Err(RegistrationRefusal::LiveSession);
     }
     if !request.is_migrating_zk_broker && view.present(id).is_some() {
@@ -74,14 +74,22 @@ fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> Registrati
 fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let state = view.image.zk_migration_state();
     let version = view.metadata_version();
-    match (request.is_migrating_zk_broker, state) {
-        (true, state) if !view.takes_part(state) => Err(RegistrationRefusal::MigrationDisabled),
-        (true, _) if !version.supports_zk_migration_state() => Err(RegistrationRefusal::MetadataVersionTooOld(version)),
-        (true, ZkMigrationState::PreMigration | ZkMigrationState::Migration) => Ok(()),
-        (true, state) => Err(RegistrationRefusal::NoMigration(state)),
-        (false, ZkMigrationState::PreMigration) => Err(RegistrationRefusal::NotBeforeTheCopy),
-        (false, _) => Ok(()),
+    if !request.is_migrating_zk_broker {
+        if state == ZkMigrationState::PreMigration {
+            return Err(RegistrationRefusal::NotBeforeTheCopy);
+        }
+        return Ok(());
     }
+    if !view.takes_part(state) {
+        return Err(RegistrationRefusal::MigrationDisabled);
+    }
+    if !version.supports_zk_migration_state() {
+        return Err(RegistrationRefusal::MetadataVersionTooOld(version));
+    }
+    if !matches!(state, ZkMigrationState::PreMigration | ZkMigrationState::Migration) {
+        return Err(RegistrationRefusal::NoMigration(state));
+    }
+    Ok(())
 }
 
 fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {

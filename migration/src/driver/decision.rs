@@ -2,9 +2,9 @@
 //! flags of the other voters, and ZooKeeper's marker. One table, from which the `match`, the docs and the tests are
 //! made.
 //!
-//! Kafka decides on the log and its own flag alone, and looks at the other voters only to enter
+//! Kafka decides on the log and its own flag alone, and looks at the other voters only to enter the migration
 //! (`ActivationRecordsGenerator`, `KRaftMigrationDriver`). Here, entering needs the flag on every voter, leaving needs
-//! it on none, and no row leads back from POST_MIGRATION.
+//! it on none, and no row leads back from POST_MIGRATION. "The flag" is `zookeeper.metadata.migration.enable`.
 
 use std::fmt;
 
@@ -41,9 +41,9 @@ pub(crate) enum PeerFlags {
     /// No voter is known to lack it, but some are out of reach: they have announced nothing, or do not reach ZooKeeper.
     /// Enough to go on with a migration, not enough to start one.
     OutOfReach,
-    /// Some have it and some don't, or could not succeed this controller for another reason. Also the value for a
-    /// controller without the flag when another has announced nothing: what is unknown blocks both entering and
-    /// leaving.
+    /// Some voters have it and some don't, or a voter could not succeed this controller for another reason. Also the
+    /// value when this controller lacks the flag and another has announced nothing, because an unknown flag must block
+    /// both entering and leaving the migration.
     Mixed,
     /// No other voter has it.
     Nowhere,
@@ -115,10 +115,10 @@ pub enum DriverDecision {
     ResumeCopy,
     /// Claim, bring ZooKeeper in step, dual-write.
     DualWrite,
-    /// The same, and report that the controllers disagree about the flag: the migration can't finalize until they
-    /// agree.
+    /// Like `DualWrite`, and report that the controllers disagree about the flag: the migration can't finalize until
+    /// they agree.
     DualWriteDisagreed,
-    /// The same, and finalize once nothing prevents it: no controller has the flag any more.
+    /// Like `DualWrite`, and finalize once nothing prevents it, because no controller has the flag any more.
     DualWriteToFinalize,
     /// Wait: a newer controller holds ZooKeeper, and this one will soon learn of the election that it lost.
     Deposed,
@@ -198,7 +198,7 @@ macro_rules! decisions {
             why: $why,
         }),+];
 
-        /// Decides what to do. `own` is this controller's own flag. Total, and the same answer for the same facts.
+        /// Decides what to do. `own` is this controller's own flag. Every combination of the arguments has a row.
         pub(crate) fn decide(log: LogFinding, own: bool, peers: PeerFlags, marker: MarkerFinding) -> DriverDecision {
             match (log, own, peers, marker) {
                 $(($log, $own, $peers, $marker) => DriverDecision::$decision,)+

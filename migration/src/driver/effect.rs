@@ -35,7 +35,7 @@ pub(crate) enum DriverEffect {
     Copy,
     /// Make ZooKeeper equal to the image. Answers `Synced`.
     Sync,
-    /// Send the brokers everything. Answers `BrokersTold`.
+    /// Send the full metadata to the brokers in ZooKeeper mode. Answers `BrokersTold`.
     TellBrokers,
     /// Write every change to ZooKeeper, from its present position on. Answers `InStep` as it makes progress, and
     /// `Failed` when it stops.

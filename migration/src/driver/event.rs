@@ -12,14 +12,14 @@ use super::facts::DecisionFacts;
 /// An event with the epoch of the order that it answers.
 #[derive(Debug)]
 pub(crate) struct DriverAnswer {
-    /// The order's epoch. News about the leader is not an answer: its events carry an epoch of their own.
+    /// The order's epoch. `None` for a change of leadership, which answers no order.
     pub(crate) epoch: Option<KRaftLeaderEpoch>,
     /// What happened.
     pub(crate) event: DriverEvent,
 }
 
 impl DriverAnswer {
-    /// An event for the present leadership.
+    /// The event for a change of leadership. `now` is the new leadership, or `None` if this node does not lead.
     pub(crate) fn leadership(now: Option<KraftLeadership>) -> Self {
         let event = match now {
             Some(leadership) => DriverEvent::LeadershipGained(leadership),
@@ -50,14 +50,14 @@ pub(crate) enum DriverEvent {
     Copied,
     /// ZooKeeper is equal to the image.
     Synced(SyncReport),
-    /// All ZooKeeper-mode brokers that are served were sent everything.
+    /// The full metadata is queued for every ZooKeeper-mode broker that is served.
     BrokersTold,
     /// Dual-write makes progress: ZooKeeper acknowledged a batch, or confirmed that it has everything.
     InStep,
     /// No controller has the flag any more, while this one dual-writes.
     FlagsGone,
-    /// While this controller dual-writes, the disagreement of the controllers about the flag has changed. One sentence
-    /// for each; none when they agree.
+    /// While this controller dual-writes, the set of controllers that disagree about the flag has changed. Holds one
+    /// sentence for each of them, and is empty when all agree.
     FlagsDiffer(Vec<String>),
     /// The announced finalization is due, and was not called off.
     FinalizationDue,
@@ -107,7 +107,7 @@ pub(crate) enum EventKind {
     Synced,
     /// See `DriverEvent::BrokersTold`.
     BrokersTold,
-    /// The same, where no controller has the flag any more.
+    /// Like `BrokersTold`, when no controller has the flag any more.
     BrokersToldToFinalize,
     /// See `DriverEvent::InStep`.
     InStep,
@@ -121,7 +121,7 @@ pub(crate) enum EventKind {
     Finalized,
     /// See `DriverEvent::FinalizationRefused`.
     FinalizationRefused,
-    /// A temporary failure: try the same again.
+    /// A temporary failure: try the same step again.
     FailedForNow,
     /// A failure after which ZooKeeper must be claimed again.
     FailedClaim,
@@ -169,7 +169,7 @@ impl DriverEvent {
                 // is shown meanwhile.
                 _ => EventKind::FailedForNow,
             },
-            // The next step is the same: a new claim, which compares everything.
+            // A repair needs the same next step as a temporary failure: a new claim, followed by a full sync.
             Self::RepairRequested => EventKind::FailedForNow,
             Self::RetryDue => EventKind::RetryDue,
         }

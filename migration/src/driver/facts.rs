@@ -111,9 +111,9 @@ impl PeerSummary {
         Self { flags: PeerFlags::Mixed, disagreeing }
     }
 
-    /// The controllers that disagree about the flag, a sentence each, and the consequence, which depends on whether
-    /// everything is `copied`. After the copy, this controller's own flag matters only if it is missing, because an
-    /// operator may finalize with the flag set.
+    /// One sentence for each controller that disagrees about the flag, and one about the consequence. `own` is this
+    /// controller's own flag, and `copied` is whether the copy is complete. After the copy, the own flag is mentioned
+    /// only if it is missing, because an operator may finalize with the flag set.
     pub(crate) fn disagreement(&self, own: bool, copied: bool) -> Vec<String> {
         let flag = "zookeeper.metadata.migration.enable";
         let ours = match (own, copied) {
@@ -131,15 +131,16 @@ impl PeerSummary {
         self.disagreeing.iter().cloned().chain(ours).collect()
     }
 
-    /// Judges what the voters announce. `voters` may contain this controller, which knows its own flag best. With the
-    /// flag, all rules of [`unready_controllers`] count, not the flag alone: a controller that could not go on with the
-    /// migration is not a successor.
+    /// Summarizes what the voters announce. `voters` may contain this controller, but its flag is taken from `own`. If
+    /// `own` is set, the other voters must pass all rules of [`unready_controllers`], not just have the flag, because
+    /// each of them must be able to continue the migration as the next leader.
     pub(crate) fn of(
         voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
         expected: &ControllerExpectations,
         own: bool,
     ) -> Self {
-        // An empty list of voters proves nothing, although Kafka takes it for agreement.
+        // Whether every other voter has announced this value of the flag. An empty list of voters proves nothing,
+        // although Kafka takes it for agreement.
         let enabled = |flag| {
             let mut others = voters.iter().filter(|(id, _)| **id != expected.id).map(|(_, announced)| announced);
             !voters.is_empty()
@@ -170,6 +171,7 @@ impl PeerSummary {
     }
 }
 
+/// Why this voter keeps the migration from being finalized automatically; `None` if it is known to lack the flag.
 fn disagreement_about_leaving(id: NodeId, announcement: Option<&ControllerAnnouncement>) -> Option<String> {
     match announcement {
         None => Some(format!("controller {id} has not announced whether it has zookeeper.metadata.migration.enable")),
@@ -197,14 +199,14 @@ impl LogFinding {
 }
 
 impl MarkerFinding {
-    /// Judges the result of a survey of ZooKeeper.
+    /// Judges the result of a survey of ZooKeeper. If the survey was refused, that error is returned with the finding.
     ///
     /// # Errors
     /// Errors that reveal nothing about the marker: ZooKeeper could not be read.
     pub(crate) fn of(survey: Result<ClaimSurvey, Error>) -> Result<(Self, Option<Error>), Error> {
         let refused = match survey {
             Ok(ClaimSurvey { holds_role: false, .. }) => return Ok((Self::Absent, None)),
-            // A new log begins with offset 0 alone.
+            // A new log holds only offset 0, so a marker that goes no further does not refer to a copy.
             Ok(ClaimSurvey { position, .. }) if position.last().is_none_or(|last| last <= Offset(0)) => {
                 return Ok((Self::Unwritten, None));
             }

@@ -14,14 +14,15 @@ use super::state::DriverState;
 use super::table::transition;
 use crate::wait_cause::WaitReasons;
 
-/// The announcement to operators, while they can still call it off.
+/// The warning that announces an automatic finalization, while operators can still call it off.
 const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migration.enable any more, so the migration is \
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
-/// The reason while only the operator's order is missing.
+/// The reason to wait when only the operator's order to take over is missing.
 const AWAITS_ORDER: &str = "the checks have passed; waiting until the takeover is ordered";
 
-/// The same, once the role is taken.
+/// The reason to wait when that order is missing, and the controller role was already taken for a copy that was
+/// interrupted.
 const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it resumes if the takeover was \
     ordered or is ordered now, and a rollback undoes it";
 
@@ -86,13 +87,13 @@ impl MigrationDriver {
         self.leadership.map(|leadership| leadership.epoch)
     }
 
-    /// As [`Self::holds_role`], or a claim was sent whose outcome is not known yet.
+    /// Whether [`Self::holds_role`] is set, or a claim may have been sent whose outcome is not known yet.
     pub(crate) fn may_hold_role(&self) -> bool {
         self.holds_role || self.state == DriverState::BecomeController
     }
 
-    /// Whether an answer belongs to an order of the present epoch, or news about the leader is not older than what is
-    /// known.
+    /// Whether the answer still counts. The answer to an order must be from the present epoch. A gained leadership must
+    /// not be older than the present one, and a lost leadership always counts.
     pub(crate) fn is_current(&self, answer: &DriverAnswer) -> bool {
         match &answer.event {
             DriverEvent::LeadershipGained(gained) => self.epoch().is_none_or(|present| present <= gained.epoch),
@@ -148,8 +149,8 @@ impl MigrationDriver {
         }
     }
 
-    /// Updates everything but the state. Only moving data, or a new leadership, counts as progress: a claim that
-    /// succeeds again and again moves nothing.
+    /// Updates all fields but `state`. A successful claim does not count as progress, so that the pause between
+    /// attempts keeps growing if the claim succeeds each time and the step after it fails.
     fn apply_event(&mut self, event: DriverEvent) {
         match event {
             DriverEvent::LeadershipGained(leadership) => self.reset_for_leadership(Some(leadership)),
@@ -214,7 +215,7 @@ impl MigrationDriver {
         self.note_progress();
     }
 
-    /// Takes a decision: what it waits for becomes the reason, anything else worth fixing a warning.
+    /// Records a decision. What it waits for becomes `reason`, and anything else worth fixing goes into `warnings`.
     fn apply_decision(&mut self, facts: &DecisionFacts) {
         let decision = facts.decision();
         self.decision = Some(decision);

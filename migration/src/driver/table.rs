@@ -1,4 +1,4 @@
-//! The plan: every transition, as a table. `step` looks it up, the docs print it, and a test walks it.
+//! Every transition of the driver, as a table. `step` looks it up, the docs print it, and a test walks it.
 
 use super::decision::DriverDecision as D;
 use super::effect::DriverEffect;
@@ -27,16 +27,17 @@ const fn row(
     StateTransition { state: Some(state), event, next: Some(next), effects }
 }
 
+/// A row that applies in every state.
 const fn any(event: EventKind, next: DriverState, effects: &'static [DriverEffect]) -> StateTransition {
     StateTransition { state: None, event, next: Some(next), effects }
 }
 
-/// What to try again in a state when the pause is over.
+/// The row for `RetryDue`: the effects to order again in this state when the pause is over.
 const fn again(state: DriverState, effects: &'static [DriverEffect]) -> StateTransition {
     StateTransition { state: Some(state), event: EventKind::RetryDue, next: None, effects }
 }
 
-/// A temporary failure leaves the state as it is.
+/// The row for a temporary failure: stay in the state, and retry after a pause.
 const fn later(state: DriverState) -> StateTransition {
     StateTransition {
         state: Some(state),
@@ -46,7 +47,7 @@ const fn later(state: DriverState) -> StateTransition {
     }
 }
 
-/// The other failures after which the same is tried again, in a state that holds no claim.
+/// The row for another failure in a state that holds no claim: stay in the state, report it, and retry after a pause.
 const fn then_later(state: DriverState, event: EventKind) -> StateTransition {
     StateTransition {
         state: Some(state),
@@ -68,7 +69,7 @@ use DriverEffect::{
 use DriverState as S;
 use EventKind as On;
 
-/// The whole plan. An event without a row is ignored, for example a late answer.
+/// All transitions. An event without a row is ignored, for example a late answer.
 pub(crate) const TRANSITIONS: &[StateTransition] = &[
     // Leadership, in every state: a newer epoch always starts over, whatever was under way under the old one.
     any(On::LeadershipGained, S::WaitForControllerQuorum, &[Stop, Survey]),
@@ -98,8 +99,8 @@ pub(crate) const TRANSITIONS: &[StateTransition] = &[
     then_later(S::WaitForControllerQuorum, On::FailedClaim),
     then_later(S::WaitForControllerQuorum, On::Deposed),
     again(S::WaitForControllerQuorum, &[Survey]),
-    // The brokers, whether everything can be copied, and the operator's order to take over where one is needed: nothing is claimed
-    // without all three.
+    // Nothing is claimed until the brokers are ready, the rehearsal has shown that everything can be copied, and the
+    // operator has ordered the takeover, if that is needed.
     row(S::WaitForBrokers, On::BrokersReady, S::WaitForBrokers, &[Rehearse]),
     row(S::WaitForBrokers, On::BrokersWaiting, S::WaitForBrokers, &[Report, RetryLater]),
     row(S::WaitForBrokers, On::ReadyWithoutOrder, S::WaitForBrokers, &[Report, RetryLater]),
@@ -108,8 +109,8 @@ pub(crate) const TRANSITIONS: &[StateTransition] = &[
     then_later(S::WaitForBrokers, On::FailedClaim),
     then_later(S::WaitForBrokers, On::Deposed),
     again(S::WaitForBrokers, &[JudgeBrokers]),
-    // The claim. A retry decides again: if the role was not taken, it checks the brokers again, because others may have
-    // started meanwhile; otherwise it leads straight to the claim.
+    // The claim. A retry starts with a new survey. If the role was not taken, the brokers are then checked again,
+    // because others may have started meanwhile. If it was taken, the survey leads straight to the claim.
     row(S::BecomeController, On::ClaimedToCopy, S::ZkMigration, &[Copy]),
     row(S::BecomeController, On::ClaimedToSync, S::SyncKRaftToZk, &[Sync]),
     row(S::BecomeController, On::ClaimedToResume, S::KRaftControllerToBrokerComm, &[TellBrokers]),

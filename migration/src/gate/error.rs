@@ -38,6 +38,7 @@ pub enum GateError {
     },
 }
 
+/// Describes ZooKeeper's lag, for the message of [`GateError::TimedOut`].
 fn behind(reason: WaitReason) -> String {
     match reason {
         WaitReason::OverBudget(lag) => format!("it is {lag} behind"),

@@ -1,4 +1,5 @@
-//! Lag in time, and when to raise the alarm. Pure: the caller passes the time, counted from any fixed moment.
+//! Measures ZooKeeper's lag in time, and decides when to raise the alarm. Pure: the caller passes the time, counted
+//! from any fixed moment.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,20 +8,21 @@ use metadata_core::id::Offset;
 
 use super::admission::{DivergenceBudget, GateDecision, GateObservation, StoreLag, WaitReason, WriteClass, admission};
 
-/// Ends of the log that are seen closer together than this count as one.
+/// If the log grows again within this time, the last mark is moved instead of a new one being added.
 const MARKS_APART: Duration = Duration::from_millis(100);
-/// The most ends that are remembered; after that, the last one stands for all new ones.
+/// The most marks that are kept. Beyond that, the last mark is moved each time the log grows.
 const MARKS_MAX: usize = 1024;
 
-/// Measures how far ZooKeeper is behind by when this process saw the log grow. It does not use wall clocks, because
-/// they can jump.
+/// Measures how long ago this process first saw the oldest record that ZooKeeper lacks. It does not use wall clocks,
+/// because they can jump.
 ///
-/// The result is never less than the true lag that this process could observe, and at most 100 ms more until 1024 ends
-/// are remembered.
+/// The result is never less than the true lag that this process could observe. It is at most 100 ms more, as long as
+/// there are fewer than 1024 marks.
 #[derive(Debug, Clone, Default)]
 #[doc(hidden)]
 pub(crate) struct LagMeter {
-    /// Ends of the log (exclusive), each with the moment when the records before it were there; both ascending.
+    /// Each mark is an end offset of the log (exclusive), and the time when the first record after the previous mark
+    /// was seen. Both ascend.
     marks: VecDeque<(Offset, Duration)>,
 }
 
@@ -34,12 +36,12 @@ impl LagMeter {
         now: Duration,
     ) -> Option<StoreLag> {
         self.mark(log_end, now);
-        let at = store_position?;
-        while self.marks.front().is_some_and(|(end, _)| *end <= at) {
+        let store_end = store_position?;
+        while self.marks.front().is_some_and(|(end, _)| *end <= store_end) {
             self.marks.pop_front();
         }
         let oldest = self.marks.front().map_or(now, |(_, seen)| *seen);
-        let records = u64::try_from(log_end.0.saturating_sub(at.0)).unwrap_or(0);
+        let records = u64::try_from(log_end.0.saturating_sub(store_end.0)).unwrap_or(0);
         Some(StoreLag { records, ms: millis(now.saturating_sub(oldest)) })
     }
 
@@ -73,6 +75,7 @@ pub(super) struct LagAlarm {
 struct ClosedPeriod {
     since: Duration,
     worst: StoreLag,
+    /// Whether this closing has been reported.
     raised: bool,
 }
 
@@ -93,9 +96,10 @@ impl LagAlarm {
         self.closed.map(|closed| closed.since)
     }
 
-    /// Takes an observation. A follower never knows ZooKeeper's position, and after an election the leader does not
-    /// know it for a moment either. That is reported only if a write `waits`, and only after the time that a lag may
-    /// last.
+    /// Takes an observation, and returns what must be logged, if anything. `waits` is whether any write is waiting.
+    ///
+    /// An unknown lag is normal: a follower never knows ZooKeeper's position, and a new leader does not know it for a
+    /// moment either. So it is reported only if a write is waiting, and only after `budget.lag_ms_max`.
     pub(super) fn observe(
         &mut self,
         seen: GateObservation,

@@ -28,7 +28,7 @@ pub struct RequestReceiver {
     pub endpoint: Option<ListenerEndpoint>,
 }
 
-/// How much of what it was sent a broker has taken.
+/// How far a broker has got with the requests in its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueueProgress {
     /// The broker has taken the log up to here (exclusive): it has answered every request up to this point, and was
@@ -36,7 +36,7 @@ pub struct QueueProgress {
     pub end: Offset,
     /// Whether no request is left unanswered.
     pub is_fully_answered: bool,
-    /// Whether it has refused any, so that it may lack something.
+    /// Whether the broker has refused any request, so that it may lack some metadata.
     pub has_refused: bool,
 }
 
@@ -45,8 +45,9 @@ pub struct QueueProgress {
 pub enum EnqueueOutcome {
     /// They are in the broker's queue.
     Queued,
-    /// The broker has not taken enough of the earlier requests, so none of these is queued. Until it has, all changes
-    /// are collected and sent later as one change, so that a slow broker costs no more than what it lacks.
+    /// The broker has not answered enough of the earlier requests, so none of these is queued. Until it has, all
+    /// changes are collected and sent later as one update, so that the cost of a slow broker is bounded by the metadata
+    /// that it lacks.
     Full,
 }
 
@@ -62,18 +63,18 @@ pub struct HostedTopics {
 /// Queues of requests, one for each broker, each sent in order.
 ///
 /// Nothing here is durable: queued requests are lost with the channel. The next active controller then sends each
-/// broker everything (KIP-866), or only what it lacks if it is known how much the broker has [`taken`](Self::taken). A
-/// stopped channel stays stopped; with a new one, every broker is sent everything, by
-/// `MetadataPropagator::note_claim`. Nothing here waits for a broker: a slow one must not hold up
-/// the others, nor the controller.
+/// broker the full metadata (KIP-866), or only what it lacks if it is known how much the broker has
+/// [`taken`](Self::taken). A stopped channel stays stopped. With a new one, `MetadataPropagator::note_claim` has every
+/// broker sent the full metadata. No method that queues requests waits for a broker, because a slow one must not hold
+/// up the others, nor the controller.
 ///
 /// A [`StopReplicaRequest`](super::StopReplicaRequest) identifies topics by name on the wire, and a broker may have
 /// replicas of another topic of that name, which was never deleted. An implementation makes sure that the replicas
 /// belong to the topic with the given id, or does not send the request.
 ///
-/// Requests are for one run of a broker. A restarted broker in [`ControllerMode::KRaft`] takes those for its previous run
-/// until it is registered, and would lead again although it may have lost messages. An implementation makes sure that they
-/// don't reach it.
+/// Requests are meant for one process of a broker. In [`ControllerMode::KRaft`], a restarted broker accepts requests
+/// for its previous process until it has registered. It would then lead again, although it may have lost messages. An
+/// implementation makes sure that such requests don't reach it.
 ///
 /// An implementation sends each broker its requests one at a time, in the order of the calls and in the versions of the
 /// request types, and repeats each until it is answered, whatever the answer: errors in answers are logged. Only a deletion
@@ -82,22 +83,22 @@ pub struct HostedTopics {
 /// until its queue is closed (Kafka: every 100 ms).
 #[async_trait]
 pub trait BrokerChannel: Send + Sync {
-    /// Sends each of these brokers requests that change nothing, over the same path that will serve it, and returns
-    /// whether controller `own` could serve it; a recent result for the same run of a broker may be repeated. This runs
-    /// before anything is claimed, and a broker without a result prevents the claim.
+    /// Checks for each of these brokers whether the controller with the id `own` could serve it. The probe consists of
+    /// requests that change nothing, sent over the same path as real ones. A recent result for the same process of a
+    /// broker may be reused. This runs before anything is claimed, and a broker without a result prevents the claim.
     async fn probe(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult>;
 
     /// Makes the next [`Self::probe`] ask again every broker that has passed. A channel that repeats no results has
     /// nothing to do.
     fn expire_probes(&self) {}
 
-    /// The brokers that don't take what is sent, found by a probe or by the requests themselves, each with the reason:
-    /// half a sentence that continues "broker 1".
+    /// The brokers to which a probe or a real request could not be delivered, each with the reason. The reason is
+    /// worded to follow "broker 1" in a sentence.
     fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>>;
 
-    /// Opens an empty queue for this broker. Whatever an earlier queue for the same id still held is never sent; a
-    /// request of it that is under way is answered, or its connection closed, before the first request of the new queue
-    /// is sent. `taken`: the broker has taken everything up to there from another controller.
+    /// Opens an empty queue for this broker. Whatever an earlier queue for the same id still held is never sent. If a
+    /// request of that queue is under way, it is answered, or its connection closed, before the first request of the
+    /// new queue is sent. `taken` is the offset up to which the broker has accepted everything from another controller.
     ///
     /// # Errors
     /// `Unavailable`: the channel has been stopped.
@@ -110,14 +111,16 @@ pub trait BrokerChannel: Send + Sync {
     /// `Unavailable`: the channel has been stopped. `Conflict`: no queue is open for the broker. None is queued then.
     async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<EnqueueOutcome>;
 
-    /// How much each broker has taken. The next controller must send everything to a broker that is missing here, or has refused something.
-    /// A deleted topic's name stays taken while one of its brokers is missing here.
+    /// How far each broker has got with its queue. The next controller must send the full metadata to a broker that is
+    /// missing from the result, or has refused a request. A deleted topic's name can't be reused while one of its
+    /// brokers is missing from the result.
     fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         BTreeMap::new()
     }
 
-    /// The topics of which this broker has a replica. It is asked before a rollback, and if it may have missed a deletion that the log
-    /// no longer tells of. In that case no topic is created until it has answered.
+    /// Asks the broker for the topics of which it has a replica. This is called before a rollback, and if the broker
+    /// may have missed a deletion that can no longer be read from the log. In the latter case no topic is created until
+    /// it has answered.
     ///
     /// # Errors
     /// `Unavailable`: the broker can't be reached, refuses, or takes too long; or the channel can't ask, which is the default.

@@ -3,7 +3,7 @@
 //! A topic leaves the log at once, but a busy broker may learn of that many seconds later. Produce has no topic ids, and neither has
 //! Fetch before Kafka 3.1.
 //!
-//! | without this | so |
+//! | danger | protection |
 //! | --- | --- |
 //! | that broker acknowledges the new topic's messages, and deletes them with the old topic | the new topic does not enter the log until every running broker in ZooKeeper mode has answered the deletion |
 //! | so does a broker that is only cut off, even with `acks=all` if its followers are cut off with it | a broker that had a replica is waited for even while it is fenced |
@@ -26,7 +26,8 @@ use super::channel::RequestReceiver;
 use super::plan::{in_zookeeper_mode, is_running};
 use super::stray_replicas::{ListingError, StrayReplicas};
 
-/// How many names are remembered. Beyond that the older half is forgotten, and brokers that have not answered it are asked.
+/// How many deleted names are remembered. Beyond that the older half is forgotten, and brokers that have not answered
+/// those deletions are asked which topics they have.
 const NAMES_MAX: usize = 100_000;
 
 /// Why a topic can't be created now, although the log has none of its name. The text continues "the topic can't be created:".
@@ -36,7 +37,7 @@ pub enum TopicCreationError {
     /// A broker has not answered the deletion of a topic with that name.
     #[error("it is marked for deletion")]
     BeingDeleted,
-    /// The same for this broker, which had a replica and is fenced.
+    /// Like `BeingDeleted`, but the deletion waits for this broker, which had a replica and is fenced.
     #[error("it is marked for deletion until broker {0} is back, because that broker has a replica of it")]
     ReplicaAbsent(NodeId),
     /// This broker has a replica under that name, and will not be told to delete it.
@@ -56,7 +57,7 @@ pub enum TopicCreationError {
         /// Why it has not.
         reason: String,
     },
-    /// The same for a broker that is fenced.
+    /// This broker may have missed deletions, and can't be asked for its topics because it is fenced.
     #[error(
         "broker {0} may still serve a deleted topic, and is fenced; start it, or if its machine is gone for good, start a \
          broker with that id on another one"
@@ -84,14 +85,16 @@ struct DeletionState {
     by_name: BTreeMap<Arc<str>, TopicDeletion>,
     /// The greatest [`TopicDeletion::end_offset`].
     newest: Option<Offset>,
-    /// The offset (exclusive) up to which each broker has answered any controller.
+    /// For each broker, the offset (exclusive) up to which it has answered the requests of this controller or an
+    /// earlier one.
     answered: BTreeMap<NodeId, Offset>,
     /// Deletions up to here (exclusive) are no longer sent to brokers.
     unsent_until: Option<Offset>,
     strays: StrayReplicas,
     /// Whether `by_name` may lack deletions.
     has_gap: bool,
-    /// Every broker that has had a replica in some image of the migration. It may have kept that, even if it is unregistered by now.
+    /// Every broker that has had a replica in some image of the migration. It may still have that replica, even if it
+    /// is unregistered by now.
     hosts: BTreeSet<NodeId>,
 }
 
@@ -109,6 +112,7 @@ pub(crate) struct DeletionSummary {
 struct TopicDeletion {
     /// The log no longer has the topic from here on (exclusive end).
     end_offset: Offset,
+    /// The highest leader epoch among the topic's partitions.
     last_epoch: LeaderEpoch,
     /// The brokers that had a replica of some partition.
     replicas: BTreeSet<NodeId>,
@@ -128,6 +132,7 @@ fn list_zookeeper_mode_brokers(image: &MetadataImage) -> impl Iterator<Item = No
 }
 
 impl DeletionState {
+    /// See [`DeletedTopics::follow`].
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
         if !is_migrating(image) {
@@ -156,6 +161,7 @@ impl DeletionState {
         if let Some(until) = unsent_until
             && unsent_until > self.unsent_until
         {
+            // Brokers that have not answered the last of the deletions that are no longer sent may keep its replicas.
             let deletions = self.by_name.values().map(|deletion| deletion.end_offset);
             if let Some(last) = deletions.filter(|end| *end <= until && Some(*end) > self.unsent_until).max() {
                 self.suspect_brokers_behind(last, false);
@@ -188,6 +194,7 @@ impl DeletionState {
         self.suspect_brokers_behind(median, true);
     }
 
+    /// Marks the brokers that have not answered up to `end_offset` as possibly having stray replicas.
     fn suspect_brokers_behind(&mut self, end_offset: Offset, has_unknown_topics: bool) {
         for broker in self.list_brokers_behind(end_offset).collect::<Vec<_>>() {
             self.strays.suspect(broker, end_offset, has_unknown_topics);
@@ -207,7 +214,8 @@ impl DeletionState {
         }
     }
 
-    /// The suspects that can be asked for their topics, at `listener`.
+    /// The brokers that may have stray replicas and can be asked for their topics now, with their addresses at
+    /// `listener`. Each comes with the offset up to which it may have missed deletions.
     fn list_suspects(&self, listener: &str) -> Vec<(RequestReceiver, Offset)> {
         let due = self.strays.list_running(&self.last_image).filter(|(id, until)| self.has_answered(*id, *until));
         let due: BTreeMap<_, _> = due.collect();
@@ -254,7 +262,7 @@ impl DeletionState {
 }
 
 impl DeletedTopics {
-    /// An empty record that will be given the log's images by [`Self::follow`].
+    /// An empty instance that expects to be given the log's images through [`Self::follow`].
     pub(crate) fn expecting_images() -> Self {
         Self(Arc::new(watch::Sender::new(DeletionState { receives_images: true, ..DeletionState::default() })))
     }
@@ -265,7 +273,7 @@ impl DeletedTopics {
         self.0.send_modify(|state| state.follow(image, unsent_until));
     }
 
-    /// Deletions before `image` may be unknown. Must be called before that image is followed.
+    /// Records that deletions before `image` may be unknown. Must be called before that image is followed.
     pub(super) fn note_gap(&self, image: &MetadataImage) {
         self.0.send_modify(|state| {
             state.has_gap = true;
@@ -275,7 +283,8 @@ impl DeletedTopics {
         });
     }
 
-    /// The brokers that must be asked for their topics, once there is one besides those that were just `asked`.
+    /// Returns all brokers that must be asked for their topics. Waits until one of them is not among those that were
+    /// just `asked`.
     pub(super) async fn wait_for_suspects(
         &self,
         listener: &str,
@@ -300,7 +309,7 @@ impl DeletedTopics {
         self.0.borrow().strays.is_suspect(broker)
     }
 
-    /// Takes offsets (exclusive) up to which brokers have answered.
+    /// Records for each broker the offset (exclusive) up to which it has answered.
     pub(crate) fn confirm(&self, answers: impl IntoIterator<Item = (NodeId, Offset)>) {
         self.0.send_if_modified(|DeletionState { answered, .. }| {
             let mut is_news = false;
@@ -331,7 +340,8 @@ impl DeletedTopics {
         self.0.borrow().knows_history(epoch)
     }
 
-    /// Returns once the deletions of all leaders before `epoch` are known. Until then no name may be taken for free.
+    /// Returns once the deletions of all leaders before `epoch` are known. Until then no topic name may be assumed to
+    /// be free.
     pub async fn wait_for_history(&self, epoch: KRaftLeaderEpoch) {
         // This value is the sender, so the channel stays open.
         _ = self.0.subscribe().wait_for(|state| state.knows_history(epoch)).await;
@@ -351,7 +361,7 @@ impl DeletedTopics {
         deletions.strays.find_creation_blocker(&deletions.last_image)
     }
 
-    /// The deletions up to `image` at least; `None` if this record has not followed the log that far.
+    /// The deletions up to `image` at least; `None` if the log has not been followed that far.
     pub(crate) fn summarize(&self, image: &MetadataImage) -> Option<DeletionSummary> {
         let state = self.0.borrow();
         if state.last_image.position().end_offset < image.position().end_offset {

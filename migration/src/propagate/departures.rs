@@ -10,7 +10,7 @@
 //! | --- | --- |
 //! | the log has it too | no |
 //! | the log removed that topic, by id, or moved the partition away, and this controller has seen the step, or read it in the log | yes |
-//! | the same, but too long ago, or the broker has accepted that deletion before | no |
+//! | the log removed it, but too long ago, or the broker has accepted that deletion before | no |
 //! | the log never had that topic, or has another one of the name | no |
 //!
 //! Only the broker can tell whether the replica belongs to that very topic, so the channel checks with it before
@@ -44,10 +44,11 @@ pub(crate) struct ReplicaDepartures {
     partitions: VecDeque<(TopicPartition, ReplicaDeparture)>,
     /// The newest [`ReplicaDeparture::removed_at_offset`] that was forgotten.
     forgotten_until: Option<Offset>,
-    /// Brokers that were registered or unregistered.
+    /// Brokers that have started or stopped running in any of the steps that were followed.
     pub(super) came_or_went: BTreeSet<NodeId>,
 }
 
+/// The removal of one partition's replicas from some brokers, by a deletion or a reassignment.
 #[derive(Debug)]
 struct ReplicaDeparture {
     /// The topic's name at that time.
@@ -56,7 +57,7 @@ struct ReplicaDeparture {
     brokers: Vec<NodeId>,
     /// Those of them that are not known to have deleted it.
     unconfirmed: Vec<NodeId>,
-    /// The log no longer has the partition from here on (exclusive end).
+    /// The log no longer has these replicas from here on (exclusive end).
     removed_at_offset: Offset,
     time: TimestampMs,
 }
@@ -87,7 +88,8 @@ impl ReplicaDepartures {
         self.forgotten_until
     }
 
-    /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
+    /// Records which brokers have deleted their replicas. `taken` returns the offset (exclusive) up to which a broker
+    /// has accepted all requests.
     pub(super) fn confirm(&mut self, taken: impl Fn(NodeId) -> Option<Offset>) {
         for (_, ReplicaDeparture { unconfirmed, removed_at_offset, .. }) in &mut self.partitions {
             unconfirmed.retain(|id| taken(*id) < Some(*removed_at_offset));
@@ -115,8 +117,8 @@ impl ReplicaDepartures {
     pub(crate) fn follow(&mut self, image: &MetadataImage) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
         self.came_or_went.extend(started_or_stopped(&before, image));
-        let is_copied = |image: &MetadataImage| image.zk_migration_state() == ZkMigrationState::Migration;
-        if before.position().epoch < image.position().epoch || is_copied(image) && !is_copied(&before) {
+        let is_in_dual_write = |image: &MetadataImage| image.zk_migration_state() == ZkMigrationState::Migration;
+        if before.position().epoch < image.position().epoch || is_in_dual_write(image) && !is_in_dual_write(&before) {
             self.served_by_predecessor = before.cluster().brokers().map(|(id, broker)| (id, broker.epoch)).collect();
         }
         if image.position().end_offset < before.position().end_offset {
@@ -148,13 +150,14 @@ impl ReplicaDepartures {
         self.forget_the_oldest();
     }
 
-    /// What these receivers may have missed and still applies. It must be sent after everything else in the last image,
-    /// because a broker that has just started writes its high watermarks from the first LeaderAndIsr on, and must know
-    /// all of its replicas by then (`ReplicaManager.startHighWatermarkCheckPointThread`). This includes the replicas of
-    /// a topic that was recreated under its old name, which can't be created before the old ones are gone.
+    /// The removals that these receivers may have missed, and that still apply. They must be sent after everything else
+    /// in the last image, because a broker that has just started writes its high watermarks from the first LeaderAndIsr
+    /// on, and must know all of its replicas by then (`ReplicaManager.startHighWatermarkCheckPointThread`). The result
+    /// also has the replicas of a topic that was recreated under its old name, because they can't be created before the
+    /// old ones are gone.
     ///
-    /// Covers only what has left brokers since the image `baseline`, and was not in it: the difference from that image
-    /// covers the rest.
+    /// With a `baseline`, the result covers only replicas that were both created and removed after that image. The
+    /// difference between `baseline` and the last image covers the rest.
     pub(super) fn missed_by(
         &self,
         receivers: &BTreeMap<NodeId, &RequestReceiver>,

@@ -35,7 +35,8 @@ pub(crate) async fn follow_history(
     follow_image(image, departures, deleted_topics);
 }
 
-/// The same for an image that comes right after the last one, or whose topics no broker was sent in between.
+/// Like [`follow_history`], without searching the log. That is enough if `image` comes right after the last one, or if
+/// no broker was sent the topics in between.
 fn follow_image(image: &MetadataImage, departures: &mut ReplicaDepartures, deleted_topics: &DeletedTopics) {
     departures.follow(image);
     deleted_topics.follow(image, departures.forgotten_until());
@@ -96,7 +97,8 @@ fn may_remove_replicas(record: &MetadataRecord) -> bool {
     }
 }
 
-/// An image from before the last [`RECORDS_MAX`] records, or else about the oldest that the log still has.
+/// An image from before the last [`RECORDS_MAX`] records. If the log has none that old, the distance is halved until it
+/// has one.
 async fn read_older_image(log: &dyn MetadataLog, end: Offset) -> Result<Option<MetadataImage>> {
     let mut distance = end.0.min(RECORDS_MAX);
     while distance > 0 {

@@ -19,12 +19,15 @@ use crate::replay::{RECORDS_PER_BATCH, replay};
 /// A broker that lacks more records than this is sent everything.
 pub(super) const RECORDS_MAX: i64 = 200_000;
 
-/// See the module. By default nothing is known, and brokers are sent everything.
+/// How far each broker had got under the previous active controller. By default nothing is known, and brokers are sent
+/// the full metadata.
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct InheritedProgress {
     acknowledged_offsets: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
+    /// For each broker, its epoch and the image at its acknowledged offset.
     pub(super) brokers: BTreeMap<NodeId, (BrokerEpoch, MetadataImage)>,
+    /// The replicas that were removed since the lowest of the acknowledged offsets.
     pub(super) departures: Option<ReplicaDepartures>,
 }
 
@@ -34,15 +37,16 @@ impl InheritedProgress {
         Self { acknowledged_offsets: taken, ..Self::default() }
     }
 
-    /// Takes the next image of the log. Call it with every image from the first of the positions on.
+    /// Takes the next image of the log. Call it with every image from the lowest acknowledged offset on.
     pub fn follow(&mut self, image: &MetadataImage) {
         let end = image.position().end_offset;
-        let here = self.acknowledged_offsets.iter().filter(|(_, (_, taken))| *taken == end);
-        self.brokers.extend(here.map(|(id, (epoch, _))| (*id, (*epoch, image.clone()))));
+        let brokers_at_image = self.acknowledged_offsets.iter().filter(|(_, (_, taken))| *taken == end);
+        self.brokers.extend(brokers_at_image.map(|(id, (epoch, _))| (*id, (*epoch, image.clone()))));
         self.departures.get_or_insert_with(|| ReplicaDepartures::since(image)).follow(image);
     }
 
-    /// Reads from the log what these brokers know.
+    /// Replays the log to find the image that each broker in `taken` has. Brokers that are too far behind are left out,
+    /// and so are all of them if the log can't be replayed from the lowest of their offsets.
     ///
     /// # Errors
     /// Those of the log.
@@ -52,12 +56,12 @@ impl InheritedProgress {
         inherited.acknowledged_offsets.retain(|_, (_, taken)| end.0 - taken.0 <= RECORDS_MAX && *taken <= end);
         let offsets: BTreeSet<Offset> = inherited.acknowledged_offsets.values().map(|(_, taken)| *taken).collect();
         let Some(first) = offsets.first() else { return Ok(Self::default()) };
-        let Some(below) = log.read_image_at_most(*first).await? else { return Ok(Self::default()) };
-        if first.0 - below.position().end_offset.0 > RECORDS_MAX {
+        let Some(older_image) = log.read_image_at_most(*first).await? else { return Ok(Self::default()) };
+        if first.0 - older_image.position().end_offset.0 > RECORDS_MAX {
             return Ok(Self::default());
         }
 
-        let mut loader = ImageLoader::new(below);
+        let mut loader = ImageLoader::new(older_image);
         if loader.replayed_end() == *first {
             inherited.follow(loader.image());
         }
@@ -74,8 +78,9 @@ impl InheritedProgress {
             }
         }
 
-        let is_too_much = inherited.departures.as_ref().and_then(ReplicaDepartures::forgotten_until).is_some();
-        if is_too_much {
+        let has_forgotten_departures =
+            inherited.departures.as_ref().and_then(ReplicaDepartures::forgotten_until).is_some();
+        if has_forgotten_departures {
             return Ok(Self::default());
         }
         Ok(inherited)

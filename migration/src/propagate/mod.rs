@@ -7,7 +7,7 @@
 //! | what happened | UpdateMetadata | LeaderAndIsr | StopReplica |
 //! | --- | --- | --- | --- |
 //! | a new claim: after an election, the copy, a lost session | to all, FULL | to all, FULL | none |
-//! | the same, and it is known what the last controller sent (`before`) | who the controller is; what has changed since | what has changed | what was removed |
+//! | a new claim, when it is known what the last controller sent | who the controller is; what has changed since | what has changed | what was removed |
 //! | a broker registers, restarts, is unfenced, comes back to ZooKeeper mode | to it FULL; to the others the list of brokers | to it, FULL | none |
 //! | a broker's queue could not be written to | to it, FULL | to it, FULL | none |
 //! | a broker has not taken enough of what it was sent | later, all that changed since, as one change | the same | the same |
@@ -28,15 +28,16 @@
 //!
 //! Differences from Kafka 3.9 (gaps G11 to G15):
 //!
-//! - Its first full UpdateMetadata is of type UNKNOWN, after which a broker keeps deleted topics until the second. Ours
-//!   is FULL, and there is only one.
-//! - It sends no LeaderAndIsr to a broker without replicas, which then never drops its strays. Ours gets an empty FULL one.
+//! - Kafka's first full UpdateMetadata is of type UNKNOWN, after which a broker keeps deleted topics until the second.
+//!   We send only one, of type FULL.
+//! - Kafka sends no LeaderAndIsr to a broker without replicas, which then never drops its stray replicas. We send such
+//!   a broker an empty FULL one.
 //! - A full request makes brokers drop topics, never single partitions. That is how the brokers work; metadata logs
 //!   never drop single partitions either. If one does, the incremental requests say so.
-//! - Its list of offline replicas of a deleted topic contains the online ones. Ours contains the offline ones, and
-//!   partitions whose replicas go on- or offline without any other change are sent too.
-//! - Its `isNew` is always true. Ours is true for a replica that the broker did not have before.
-//! - It lists a fenced broker as live, so clients keep trying one that is down. Ours does so only while that broker leads
+//! - For a deleted topic, Kafka lists the online replicas as offline. We list the offline ones, and also send
+//!   partitions whose replicas go on- or offline without any other change.
+//! - Kafka always sets `isNew`. We set it only for a replica that the broker did not have before.
+//! - Kafka lists a fenced broker as live, so clients keep trying one that is down. We list it only while it leads
 //!   partitions: right after the copy all brokers are fenced, and clients must be able to find them meanwhile.
 
 mod channel;

@@ -70,22 +70,24 @@ fn deputy_by_listener(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &Listene
     listeners.into_iter().filter_map(|listener| Some((listener, *deputies(image, listener).first()?))).collect()
 }
 
-/// The running brokers, with the controller among them. The controller is reached `at` these addresses, and at each other
-/// listener through a deputy, because clients must find a controller on every listener.
+/// The running brokers, with the controller among them. The controller is listed with its `relay_endpoints`. On every
+/// other listener it gets the address of a broker that stands in for it, because clients must find a controller on
+/// every listener.
 pub(super) fn live_brokers_with_controller(
     controller: NodeId,
     image: &MetadataImage,
-    at: &BTreeMap<String, ListenerEndpoint>,
+    relay_endpoints: &BTreeMap<String, ListenerEndpoint>,
 ) -> Arc<[LiveBroker]> {
     let deputies = deputy_by_listener(image).into_iter();
-    let mut endpoints: BTreeMap<_, _> = deputies.map(|(name, (_, at))| (name.to_owned(), at.clone())).collect();
-    endpoints.extend(at.iter().map(|(listener, at)| (listener.clone(), at.clone())));
+    let mut endpoints: BTreeMap<_, _> =
+        deputies.map(|(name, (_, endpoint))| (name.to_owned(), endpoint.clone())).collect();
+    endpoints.extend(relay_endpoints.iter().map(|(listener, endpoint)| (listener.clone(), endpoint.clone())));
     // A broker that creates a topic takes the controller for another broker, and refuses if only some of them have a
     // rack.
     let racks = image.cluster().brokers().map(|(_, broker)| broker.rack.clone());
     let rack = racks.collect::<Option<Vec<_>>>().and_then(|racks| racks.into_iter().next());
-    let own = LiveBroker { id: controller, endpoints, rack };
-    live_brokers(image).chain([own]).collect()
+    let controller_as_broker = LiveBroker { id: controller, endpoints, rack };
+    live_brokers(image).chain([controller_as_broker]).collect()
 }
 
 /// The addresses of the leaders of these partitions.
@@ -141,7 +143,8 @@ pub(super) fn build_full_update(image: &MetadataImage, receiver_ids: &BTreeSet<N
     FullUpdate { topics: topics.into(), replicas }
 }
 
-/// Adds to the last topic, or begins the next one, because keys come in order.
+/// Adds the partition to the last of `topics`, or starts a new entry if it belongs to another topic. Callers must add
+/// partitions in the order of their keys.
 pub(super) fn push_partition<P>(topics: &mut Vec<TopicStates<P>>, name: &Arc<str>, id: TopicId, partition: P) {
     match topics.last_mut() {
         Some(topic) if topic.id == id && topic.name == *name => topic.partitions.push(partition),
@@ -183,8 +186,10 @@ pub(super) struct IncrementalUpdate {
 }
 
 impl IncrementalUpdate {
-    /// Brokers may already know some of these changes, and some of `came_and_went`. All removals are sent at once: a
-    /// broker that has seen only a part of them would keep the rest if there is another topic of that name.
+    /// Adapts this update to brokers that a previous controller may have sent some of it already. `came_and_went` has
+    /// the replicas that were both created and removed in the meantime, which these brokers may know too. All removals
+    /// are sent at once, because a broker that has seen only a part of them would keep the rest if there is another
+    /// topic of that name.
     pub(super) fn merge_possibly_sent(&mut self, came_and_went: Self) {
         // It is also unknown which list of brokers they have.
         self.live_brokers_changed = true;
@@ -235,11 +240,11 @@ impl<'a> ImageDifference<'a> {
     /// `came_or_went` is not empty.
     fn between(before: &'a MetadataImage, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) -> Self {
         let mut difference = Self::default();
-        let whole = difference.add_whole_topics(before, after);
+        let whole_topics = difference.add_whole_topics(before, after);
         for item in before.topics().partition_map().diff(after.topics().partition_map()) {
             match item {
                 DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. }
-                    if whole.contains(&key.topic_id) => {}
+                    if whole_topics.contains(&key.topic_id) => {}
                 DiffItem::Add(key, registration) => {
                     difference.added_or_changed.insert(*key, (None, registration));
                 }
@@ -261,11 +266,12 @@ impl<'a> ImageDifference<'a> {
         difference
     }
 
-    /// Adds all partitions of topics that were created or deleted. Another name for the same id is another topic.
+    /// Adds all partitions of topics that were created or deleted, and returns the ids of those topics. If an id has
+    /// changed its name, that counts as a deletion and a creation.
     fn add_whole_topics(&mut self, before: &'a MetadataImage, after: &'a MetadataImage) -> BTreeSet<TopicId> {
         let mut whole = BTreeSet::new();
         for item in before.topics().names().diff(after.topics().names()) {
-            let (id, gone, made) = match item {
+            let (id, deleted_name, is_created) = match item {
                 DiffItem::Remove(id, name) => (*id, Some(name), false),
                 DiffItem::Add(id, _) => (*id, None, true),
                 DiffItem::Update { old: (id, old), new: (_, new) } if old != new => (*id, Some(old), true),
@@ -273,11 +279,11 @@ impl<'a> ImageDifference<'a> {
             };
             whole.insert(id);
             let key = |partition| TopicPartition { topic_id: id, partition };
-            if let Some(name) = gone {
+            if let Some(name) = deleted_name {
                 let partitions = before.topics().partitions(id);
                 self.removed.extend(partitions.map(|(partition, old)| (key(partition), (name, old.as_ref()))));
             }
-            if made {
+            if is_created {
                 let partitions = after.topics().partitions(id);
                 self.added_or_changed.extend(partitions.map(|(partition, new)| (key(partition), (None, new))));
             }
@@ -305,8 +311,9 @@ pub(super) fn started_or_stopped(before: &MetadataImage, after: &MetadataImage) 
     ids.filter(|id| is_running(before, *id) != is_running(after, *id)).collect()
 }
 
-/// The changes from `before` to `after` that concern these receivers, and those that they may have been sent while
-/// brokers in `came_or_went` were running, or were not.
+/// The changes from `before` to `after` that concern these receivers. All partitions with a replica on a broker in
+/// `came_or_went` are included too, because the receivers may have been sent another list of offline replicas in
+/// between.
 pub(super) fn build_incremental_update(
     before: &MetadataImage,
     after: &MetadataImage,

@@ -26,8 +26,8 @@ use super::request::{
 pub enum ChannelOrder {
     /// Open an empty queue for this broker.
     Open(RequestReceiver),
-    /// The same, with a first request that announces the present controller. The broker has taken what an earlier
-    /// controller sent it up to this offset.
+    /// Open an empty queue, and send a first request that announces the present controller. The offset, if there is
+    /// one, is how far the broker has accepted the requests of an earlier controller.
     Greet(RequestReceiver, BrokerRequest, Option<Offset>),
     /// Append these requests to the broker's queue.
     Send(NodeId, Vec<BrokerRequest>),
@@ -58,7 +58,7 @@ enum ReceiverState {
     /// It was sent the whole content of this image, and has not taken it yet: nothing more is sent until
     /// [`MetadataPropagator::resume`].
     Busy(MetadataImage),
-    /// It was greeted, and must be sent everything.
+    /// It was sent the request that announces this controller, and must still be sent the full metadata.
     Greeted,
     /// Requests were ordered for it. If they are lost, it must be sent everything; `before` is what it was sent
     /// earlier.
@@ -92,10 +92,11 @@ pub struct MetadataPropagator {
     departures: ReplicaDepartures,
     /// What an earlier controller sent to brokers, until they are greeted.
     inherited_progress: Option<InheritedProgress>,
-    /// Brokers that an earlier controller may have sent more than is known, until they have taken something from this
-    /// one.
+    /// Brokers that an earlier controller may have sent more than it announced. A broker stays in this set until this
+    /// controller has queued its first update, or found that it needs none.
     unsure: BTreeSet<NodeId>,
-    /// The run of each broker that has reported failed log directories, and how many it had reported when it was asked.
+    /// For each broker that has reported failed log directories: its process, and the number of failures when a full
+    /// update was last scheduled for that reason.
     log_dir_failures: BTreeMap<NodeId, (BrokerIncarnation, u32)>,
 }
 
@@ -136,11 +137,12 @@ impl MetadataPropagator {
         &mut self.departures
     }
 
-    /// Adds the addresses at which brokers that take this controller for one in ZooKeeper mode find it, and their
-    /// clients, by the name of the listener. Without an address for the inter-broker listener, they find no controller.
+    /// Sets this controller's addresses, by the name of the listener. Brokers without migration settings, and their
+    /// clients, find their controller there. Without an address for the inter-broker listener, those brokers find no
+    /// controller.
     #[must_use]
-    pub fn with_relay_endpoints(mut self, at: BTreeMap<String, ListenerEndpoint>) -> Self {
-        self.relay_endpoints = at;
+    pub fn with_relay_endpoints(mut self, relay_endpoints: BTreeMap<String, ListenerEndpoint>) -> Self {
+        self.relay_endpoints = relay_endpoints;
         self
     }
 
@@ -172,9 +174,9 @@ impl MetadataPropagator {
 
     /// The receivers that were sent something before, grouped by the image that was sent last. Usually it is the same
     /// for all.
-    fn group_by_sent_image(&self, now: &BTreeMap<NodeId, RequestReceiver>) -> Vec<ReceiverGroup> {
+    fn group_by_sent_image(&self, current_receivers: &BTreeMap<NodeId, RequestReceiver>) -> Vec<ReceiverGroup> {
         let mut groups: BTreeMap<(Offset, bool), ReceiverGroup> = BTreeMap::new();
-        for receiver in now.values() {
+        for receiver in current_receivers.values() {
             if let Some((known, ReceiverState::Sent(sent_image))) = self.brokers.get(&receiver.id)
                 && known == receiver
             {
@@ -191,15 +193,16 @@ impl MetadataPropagator {
         groups.into_values().collect()
     }
 
-    /// The first requests of a new active controller, which announce it. Brokers that know topics get them before the
-    /// rest is planned; the others would report to clients that there are no topics. Empty from the second call on.
+    /// The first requests of a new active controller, which announce it. Brokers that already know topics get them
+    /// before the rest is planned. Other brokers are not greeted, because they would then report to clients that there
+    /// are no topics. Empty from the second call on.
     pub(crate) fn greet(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         self.departures.follow(image);
-        let Some(mut before) = self.inherited_progress.take() else { return Vec::new() };
+        let Some(mut inherited) = self.inherited_progress.take() else { return Vec::new() };
         let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
         let mut orders = Vec::new();
         for (id, receiver) in receivers(image, &self.listener) {
-            let sent_image = before.brokers.remove(&id).filter(|(epoch, sent_image)| {
+            let sent_image = inherited.brokers.remove(&id).filter(|(epoch, sent_image)| {
                 Some(*epoch) == receiver.epoch && receivers(sent_image, &self.listener).get(&id) == Some(&receiver)
             });
             // Only the answer to a full request shows whether lost replicas work again.
@@ -229,26 +232,27 @@ impl MetadataPropagator {
         orders
     }
 
-    /// Everything but greetings.
+    /// Plans all orders but the greetings: incremental updates for the brokers whose state is known, and full updates
+    /// for the others.
     fn plan_rest(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
-        let now = receivers(image, &self.listener);
-        let groups = self.group_by_sent_image(&now);
+        let current_receivers = receivers(image, &self.listener);
+        let groups = self.group_by_sent_image(&current_receivers);
         let known: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
         let is_busy = |receiver| matches!(self.state_of(receiver), Some(ReceiverState::Busy(_)));
-        let unknown = now.values().filter(|receiver| !known.contains(&receiver.id) && !is_busy(receiver));
+        let unknown = current_receivers.values().filter(|receiver| !known.contains(&receiver.id) && !is_busy(receiver));
         let unknown: BTreeSet<NodeId> = unknown.map(|receiver| receiver.id).collect();
 
         let mut orders = Vec::new();
-        for (id, (_, state)) in self.brokers.iter_mut().filter(|(id, _)| !now.contains_key(id)) {
+        for (id, (_, state)) in self.brokers.iter_mut().filter(|(id, _)| !current_receivers.contains_key(id)) {
             *state = ReceiverState::Closing;
             orders.push(ChannelOrder::Close(*id));
         }
         let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
 
         for ReceiverGroup { sent_image, brokers, unsure } in groups {
-            let of_group = || now.values().filter(|receiver| brokers.contains(&receiver.id));
+            let of_group = || current_receivers.values().filter(|receiver| brokers.contains(&receiver.id));
             let came_or_went = if unsure { &self.departures.came_or_went } else { &BTreeSet::new() };
-            let mut changes = build_incremental_update(&sent_image, image, &now, came_or_went);
+            let mut changes = build_incremental_update(&sent_image, image, &current_receivers, came_or_went);
             if unsure {
                 let of_group = of_group().map(|receiver| (receiver.id, receiver)).collect();
                 changes.merge_possibly_sent(self.departures.missed_by(&of_group, Some(&sent_image)));
@@ -258,8 +262,9 @@ impl MetadataPropagator {
 
         if !unknown.is_empty() {
             let everything = build_full_update(image, &unknown);
-            let unknown = || now.values().filter(|receiver| unknown.contains(&receiver.id));
-            // The others drop by themselves what a full request does not list.
+            let unknown = || current_receivers.values().filter(|receiver| unknown.contains(&receiver.id));
+            // Only brokers without migration settings need explicit deletions. The others drop whatever a full request
+            // does not list.
             let keeps_all = unknown().filter(|receiver| receiver.mode == ControllerMode::ZooKeeper);
             let keeps_all = keeps_all.map(|receiver| (receiver.id, receiver)).collect();
             let missed = self.departures.missed_by(&keeps_all, None);
@@ -277,7 +282,7 @@ impl MetadataPropagator {
             }
         }
 
-        self.note_planned(&orders, &now, image);
+        self.note_planned(&orders, &current_receivers, image);
         orders
     }
 
@@ -287,16 +292,16 @@ impl MetadataPropagator {
         if known == receiver { Some(state) } else { None }
     }
 
-    /// Records that `orders` are to bring the receivers in `now` to `image`.
+    /// Records that `orders` are to bring `current_receivers` to `image`.
     fn note_planned(
         &mut self,
         orders: &[ChannelOrder],
-        now: &BTreeMap<NodeId, RequestReceiver>,
+        current_receivers: &BTreeMap<NodeId, RequestReceiver>,
         image: &MetadataImage,
     ) {
         for order in orders {
             if let ChannelOrder::Send(id, _) = order
-                && let Some(receiver) = now.get(id)
+                && let Some(receiver) = current_receivers.get(id)
             {
                 let before = match self.brokers.remove(id) {
                     Some((_, ReceiverState::Sent(sent_image) | ReceiverState::Busy(sent_image))) => Some(sent_image),
@@ -305,7 +310,7 @@ impl MetadataPropagator {
                 self.brokers.insert(*id, (receiver.clone(), ReceiverState::Pending { before }));
             }
         }
-        // No change concerned the others.
+        // Brokers that are still in state `Sent` needed no request, so they count as having `image`.
         for (id, (_, state)) in &mut self.brokers {
             if let ReceiverState::Sent(sent_image) = state {
                 *sent_image = image.clone();
@@ -315,7 +320,7 @@ impl MetadataPropagator {
         self.planned = image.clone();
     }
 
-    /// The last order for this broker was carried out.
+    /// Records that the last order for this broker was carried out.
     pub fn note_delivered(&mut self, id: NodeId) {
         match self.brokers.get_mut(&id) {
             Some((_, ReceiverState::Closing)) => drop(self.brokers.remove(&id)),
@@ -327,15 +332,15 @@ impl MetadataPropagator {
         }
     }
 
-    /// How much of the log each broker has answered, computed from what it has answered of its queue.
+    /// How much of the log each broker has answered, computed from the progress of its queue.
     pub(crate) fn answered_progress(
         &self,
-        of_queues: &BTreeMap<NodeId, QueueProgress>,
+        queue_progress: &BTreeMap<NodeId, QueueProgress>,
     ) -> impl Iterator<Item = (&RequestReceiver, QueueProgress)> {
         self.brokers.iter().filter_map(|(id, (receiver, state))| {
-            let progress = of_queues.get(id)?;
+            let progress = queue_progress.get(id)?;
             let end = match state {
-                // No change since then has concerned it.
+                // Its queue is empty, and no later change up to `sent_image` needed a request to it.
                 ReceiverState::Sent(sent_image) if progress.is_fully_answered => sent_image.position().end_offset,
                 ReceiverState::Sent(_) | ReceiverState::Busy(_) | ReceiverState::Pending { .. } => progress.end,
                 ReceiverState::Greeted | ReceiverState::Closing => return None,
@@ -344,12 +349,12 @@ impl MetadataPropagator {
         })
     }
 
-    /// The same for the brokers that have refused nothing, each with its epoch.
+    /// For each broker that has refused no request: its epoch, and the offset (exclusive) up to which it has answered.
     pub fn accepted_offsets(
         &self,
-        of_queues: &BTreeMap<NodeId, QueueProgress>,
+        queue_progress: &BTreeMap<NodeId, QueueProgress>,
     ) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
-        let accepted = self.answered_progress(of_queues).filter(|(_, progress)| !progress.has_refused);
+        let accepted = self.answered_progress(queue_progress).filter(|(_, progress)| !progress.has_refused);
         accepted.filter_map(|(receiver, progress)| Some((receiver.id, (receiver.epoch?, progress.end)))).collect()
     }
 
@@ -358,8 +363,8 @@ impl MetadataPropagator {
         self.departures.confirm(|id| taken.get(&id).map(|(_, end)| *end));
     }
 
-    /// None of the last order for this broker was carried out, because it has not taken what it was sent before. It is
-    /// sent nothing until [`Self::resume`], and then all changes since.
+    /// Records that the last order for this broker was not carried out, because its queue is full. It is sent nothing
+    /// until [`Self::resume`], and then all changes since.
     pub(crate) fn note_postponed(&mut self, id: NodeId) {
         if let Some((_, state)) = self.brokers.get_mut(&id)
             && let ReceiverState::Pending { before: Some(before) } = state
@@ -381,13 +386,13 @@ impl MetadataPropagator {
     /// Sends only the greetings. Returns whether there are brokers left that must be sent everything.
     ///
     /// # Errors
-    /// As for [`Self::propagate`], which makes up for it.
+    /// Those of the channel. The next call of [`Self::propagate`] makes up for the failure.
     pub(crate) async fn send_greetings(&mut self, channel: &dyn BrokerChannel, image: &MetadataImage) -> Result<bool> {
         for order in self.greet(image) {
             self.carry_out(channel, order, image.position().end_offset, &mut PropagationReport::default()).await?;
         }
-        let now = receivers(image, &self.listener);
-        Ok(now.keys().any(|id| !matches!(self.brokers.get(id), Some((_, ReceiverState::Sent(_))))))
+        let current_receivers = receivers(image, &self.listener);
+        Ok(current_receivers.keys().any(|id| !matches!(self.brokers.get(id), Some((_, ReceiverState::Sent(_))))))
     }
 
     /// Sends every broker the content of `image`. Does not wait for brokers: the channel sends what is queued. Dropping
@@ -445,7 +450,9 @@ impl MetadataPropagator {
                     self.brokers.insert(id, (receiver, ReceiverState::Pending { before: None }));
                     return Err(error);
                 }
-                report.full_updates += usize::from(taken.is_none());
+                if taken.is_none() {
+                    report.full_updates += 1;
+                }
                 report.requests += 1;
             }
             ChannelOrder::Send(id, requests) => {
@@ -473,7 +480,7 @@ struct RequestBuilder<'a> {
     listener: &'a str,
     image: &'a MetadataImage,
     live_brokers: Arc<[LiveBroker]>,
-    /// The same with the controller, for brokers that look for it there.
+    /// `live_brokers` and this controller, for brokers that look for their controller among the brokers.
     with_controller: Arc<[LiveBroker]>,
 }
 
@@ -492,13 +499,14 @@ impl<'a> RequestBuilder<'a> {
         Self { controller, listener, image, live_brokers, with_controller }
     }
 
-    /// Announces the controller, and the live brokers. The rest is 50 MB in a cluster with a million partitions, and a
-    /// hundred brokers would wait for it in turn.
+    /// A small request that only announces the controller and the live brokers. The full metadata is 50 MB in a cluster
+    /// with a million partitions, and a hundred brokers would wait for it in turn.
     fn greeting(&self, receiver: &RequestReceiver) -> BrokerRequest {
         self.build_update_metadata(self.stamp(receiver), RequestType::Incremental, Arc::new([]))
     }
 
-    /// Brokers that were greeted have a queue already.
+    /// The orders that send these brokers the full metadata. A queue is opened for each, unless it got one when it was
+    /// greeted.
     fn build_full_orders<'r>(
         &self,
         everything: FullUpdate,

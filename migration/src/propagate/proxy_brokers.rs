@@ -3,8 +3,8 @@
 use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
 
-/// How well suited a broker is; the lowest value is best. A broker that reads the log forwards clients' requests to the
-/// controller, and knows which controller that is.
+/// How well suited a broker is to stand in; the lowest value is best. First come brokers that are not shutting down.
+/// Among those, brokers in KRaft mode come first, because they know the controller and forward clients' requests to it.
 fn rank(broker: &BrokerRegistration) -> (bool, bool) {
     (broker.in_controlled_shutdown, broker.is_migrating_zk_broker)
 }
@@ -12,12 +12,12 @@ fn rank(broker: &BrokerRegistration) -> (bool, bool) {
 /// The best suited brokers on this listener, by id, with their addresses.
 #[doc(hidden)]
 pub fn deputies<'a>(image: &'a MetadataImage, listener: &str) -> Vec<(NodeId, &'a ListenerEndpoint)> {
-    let there = || {
+    let candidates = || {
         let live = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
         live.filter_map(|(id, broker)| Some((rank(broker), id, broker.endpoints.get(listener)?)))
     };
-    let best = there().map(|(rank, ..)| rank).min();
-    there().filter(|(rank, ..)| Some(*rank) == best).map(|(_, id, endpoint)| (id, endpoint)).collect()
+    let best = candidates().map(|(rank, ..)| rank).min();
+    candidates().filter(|(rank, ..)| Some(*rank) == best).map(|(_, id, endpoint)| (id, endpoint)).collect()
 }
 
 #[cfg(test)]

@@ -22,10 +22,11 @@ use super::channel::BrokerChannel;
 use super::deleted_topics::{DeletedTopics, TopicCreationError};
 use super::plan::is_running;
 
-/// The pause before a broker is asked again that has not answered.
+/// The pause before the next round of questions, if a broker has not answered.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// The same for one that has stray replicas. They usually stay for days, and each answer lists all its partitions.
+/// The pause if all brokers have answered. It is longer, because stray replicas usually stay for days, and each answer
+/// lists all of a broker's partitions.
 const REFRESH_PAUSE: Duration = Duration::from_secs(60);
 
 /// Why a broker has not listed its topics.
@@ -45,7 +46,7 @@ impl From<Error> for ListingError {
     }
 }
 
-/// The brokers that may have replicas of deleted topics, without being sent the deletion.
+/// The *suspects*: brokers that may have replicas of deleted topics, and will not be sent the deletion.
 #[derive(Debug, Default)]
 pub(super) struct StrayReplicas(BTreeMap<NodeId, BrokerInventory>);
 
@@ -53,14 +54,16 @@ pub(super) struct StrayReplicas(BTreeMap<NodeId, BrokerInventory>);
 struct BrokerInventory {
     /// It may have missed deletions up to here (exclusive).
     until: Offset,
-    /// Whether their topics are unknown too, so that it may have a replica under any name.
+    /// Whether it is also unknown which topics those deletions removed, so that the broker may have a replica under any
+    /// name.
     has_unknown_topics: bool,
     /// The names of its stray replicas, or why they are not known.
     strays: Result<BTreeSet<String>, ListingError>,
 }
 
 impl StrayReplicas {
-    /// This broker may have missed deletions up to `until` (exclusive). What it has listed before no longer counts.
+    /// Records that this broker may have missed deletions up to `until` (exclusive). What it has listed before no
+    /// longer counts.
     pub(super) fn suspect(&mut self, broker: NodeId, until: Offset, has_unknown_topics: bool) {
         let mut inventory = BrokerInventory { until, has_unknown_topics, strays: Err(ListingError::Pending) };
         if let Some(earlier) = self.0.remove(&broker)
@@ -88,8 +91,8 @@ impl StrayReplicas {
         self.list_suspects(image).filter(|(id, _)| is_running(image, *id)).map(|(id, inventory)| (id, inventory.until))
     }
 
-    /// Takes the topics of a broker that was asked when it was suspected `until` that offset, or why it has not listed them. Returns
-    /// whether anything has changed.
+    /// Records the topics that a broker has listed, or why it has not. The answer is ignored if the broker has been
+    /// suspected up to another offset than `until` since it was asked. Returns whether anything has changed.
     pub(super) fn note_answer(
         &mut self,
         (broker, until): (NodeId, Offset),
@@ -100,11 +103,13 @@ impl StrayReplicas {
             return false;
         };
         let is_stray = |name: &String| match &inventory.strays {
-            // Any other topic that it has since then is known, and so is its deletion.
+            // After the first list, the set can only shrink: any topic that the broker got since then is known to us,
+            // and so is its deletion.
             Ok(before) => before.contains(name),
             Err(_) => image.topics().id(name).is_none(),
         };
         let strays = topics.map(|topics| topics.into_iter().filter(is_stray).collect::<BTreeSet<_>>());
+        // A failure does not replace an earlier list.
         if strays == inventory.strays || strays.is_err() && inventory.strays.is_ok() {
             return false;
         }
@@ -147,8 +152,9 @@ impl StrayReplicas {
     }
 }
 
-/// Asks each suspect at `listener`, until it has no stray replicas. Never returns. A standby asks too, so that a broker which dies
-/// later does not hold it up as the leader.
+/// Asks each suspect for its topics, at `listener`, again and again until it has no stray replicas. Never returns. A
+/// standby controller asks too, so that it has the answers when it becomes the leader, even if a broker has died by
+/// then.
 pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel: &dyn BrokerChannel, listener: &str) {
     loop {
         let due = deleted_topics.wait_for_suspects(listener, &[]).await;

@@ -32,13 +32,15 @@ use crate::runner::MigrationHandle;
 /// How long running brokers get to answer the last deletion. It is short, because a controller writes nothing during a rollback.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// For each broker that may still have replicas of deleted topics, the names of those topics; none if they are unknown.
+/// For each broker that may still have replicas of deleted topics, the names of those topics. The set is empty if the
+/// names are unknown.
 pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 
 /// What each running broker in ZooKeeper mode has listed, or why it has not.
 type BrokerInventories = BTreeMap<NodeId, Result<HostedTopics, ListingError>>;
 
-/// Returns the replicas that may be left, and why the running brokers among their hosts have not listed their topics.
+/// Returns the replicas that may be left. The second map has those of their brokers that are running but have not
+/// listed their topics, each with the reason.
 pub(super) async fn find_leftovers(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
@@ -67,7 +69,8 @@ pub(super) async fn find_leftovers(
     (leftovers, silent)
 }
 
-/// The deletions that the migration has followed; `None` if it stays behind the log.
+/// Waits up to [`ANSWERED_WITHIN`] for the brokers to answer the deletions, and returns the deletions that the running
+/// migration has seen. `None` if it has not caught up with the log by then.
 async fn wait_for_answers(log: &dyn MetadataLog, deleted: &DeletedTopics) -> Option<DeletionSummary> {
     let image = log.image();
     let deadline = Instant::now() + ANSWERED_WITHIN;
@@ -81,6 +84,7 @@ async fn wait_for_answers(log: &dyn MetadataLog, deleted: &DeletedTopics) -> Opt
     }
 }
 
+/// Finds the deletions by searching the log, for when no running migration can report them.
 async fn read_deletions(log: &dyn MetadataLog) -> DeletionSummary {
     let deleted = DeletedTopics::default();
     let image = log.image();

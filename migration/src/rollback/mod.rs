@@ -57,7 +57,7 @@ use crate::runner::{DualWritePause, MigrationHandle};
 /// The pause between two polls, and between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// How often a plan is made again because something changed, or because there was no answer.
+/// How many times a plan is made at most, if something keeps changing or ZooKeeper does not answer.
 const ATTEMPTS_MAX: u32 = 10;
 
 /// The implementations that a rollback needs.
@@ -109,7 +109,8 @@ pub struct RollbackOutcome {
     pub other_kraft_controller: Option<NodeId>,
     /// How long it took from the write until the new controller was seen, or how long none was.
     pub waited: Duration,
-    /// Whether an earlier call had begun or finished this rollback. It is not known whether that one overrode objections.
+    /// Whether an earlier call had begun or finished this rollback. It is not known whether that call overrode
+    /// objections.
     pub was_begun_before: bool,
     /// The replicas of deleted topics that the rollback may have left behind. Only an operator can remove them now.
     pub leftover_replicas: LeftoverReplicas,
@@ -209,7 +210,7 @@ pub async fn roll_back(
     let ReturnedRole { plan, held, wrote, leftover_replicas } =
         return_role(ports, handle, options, &image, may_leave_replicas).await?;
 
-    let since = Instant::now();
+    let returned_at = Instant::now();
     ports.keeper.seal(&plan).await?;
     if let Some(handle) = handle {
         stop(handle).await;
@@ -218,7 +219,7 @@ pub async fn roll_back(
     Ok(RollbackOutcome {
         was_begun_before,
         leftover_replicas,
-        ..verify_election(ports, plan, wrote, since, options).await?
+        ..verify_election(ports, plan, wrote, returned_at, options).await?
     })
 }
 
@@ -241,10 +242,10 @@ async fn plan_with_retries(
 
 async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<RollbackPlan> {
     let extent = ports.log.extent();
-    let led = ports.log.wait_for_leadership(None).await?.epoch;
+    let leader_epoch = ports.log.wait_for_leadership(None).await?.epoch;
     let epoch = match extent.epochs.last() {
-        Some((newest, _)) => led.max(*newest),
-        None => led,
+        Some((newest, _)) => leader_epoch.max(*newest),
+        None => leader_epoch,
     };
     let own = OwnLogState {
         state: image.zk_migration_state(),
@@ -257,7 +258,7 @@ async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option
     ports.role.plan_rollback(&own, image).await
 }
 
-/// The role is with the brokers, and the log is not sealed yet.
+/// The result of [`return_role`]: the role is with the brokers, and the log is not sealed yet.
 struct ReturnedRole {
     plan: RollbackPlan,
     /// Pauses dual-write until the migration is stopped.
@@ -267,7 +268,8 @@ struct ReturnedRole {
     leftover_replicas: LeftoverReplicas,
 }
 
-/// Pauses dual-write, plans and writes, until the role is given back. Unless it `may_leave_replicas`, the check has shown that none is left.
+/// Pauses dual-write, plans and writes, and repeats that until the role is given back. Leftover replicas are searched
+/// for only with `may_leave_replicas`, because otherwise [`check_rollback`] refuses a rollback that would leave any.
 async fn return_role(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
@@ -275,7 +277,8 @@ async fn return_role(
     image: &MetadataImage,
     may_leave_replicas: bool,
 ) -> Result<ReturnedRole> {
-    let mut last: Option<(RollbackPlan, Error)> = None;
+    // The last attempt, once any write may have been applied without our knowing.
+    let mut uncertain_write: Option<(RollbackPlan, Error)> = None;
     let mut leftover_replicas = LeftoverReplicas::new();
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
@@ -284,10 +287,10 @@ async fn return_role(
         let (plan, held) = match drain_and_plan(ports, handle, options, image).await {
             Ok(planned) => planned,
             // The outcome of the write is still unknown, and there is no answer yet.
-            Err(error) if last.is_some() && error.kind() == ErrorKind::Unavailable => continue,
+            Err(error) if uncertain_write.is_some() && error.kind() == ErrorKind::Unavailable => continue,
             Err(error) => {
                 // A previous attempt began the rollback, and certainly wrote nothing.
-                if attempt > 0 && last.is_none() {
+                if attempt > 0 && uncertain_write.is_none() {
                     ports.keeper.abandon().await?;
                 }
                 return Err(error);
@@ -298,7 +301,7 @@ async fn return_role(
         }
         if !plan.has_writes() {
             // A write without an answer was applied, or everything was done before.
-            let (plan, wrote) = match last {
+            let (plan, wrote) = match uncertain_write {
                 Some((tried, _)) => (tried, true),
                 None => (plan, false),
             };
@@ -311,16 +314,16 @@ async fn return_role(
             Err(error) => error,
         };
         drop(held);
-        let may_have_happened = error.outcome() == WriteOutcome::Unknown || last.is_some();
+        let may_have_happened = error.outcome() == WriteOutcome::Unknown || uncertain_write.is_some();
         if may_have_happened {
-            last = Some((plan, error));
+            uncertain_write = Some((plan, error));
         } else if error.kind() != ErrorKind::Conflict {
             ports.keeper.abandon().await?;
             return Err(error);
         }
     }
 
-    if let Some((_, error)) = last {
+    if let Some((_, error)) = uncertain_write {
         let message = format!("it is unknown whether the role was given back; run the rollback again ({error})");
         return Err(Error::unknown(error.kind(), message));
     }
@@ -330,8 +333,9 @@ async fn return_role(
     Err(Error::not_applied(ErrorKind::Unavailable, message))
 }
 
-/// If ZooKeeper holds what was copied, dual-write must pause first. The brokers are checked before that, so that a refusal pauses nothing,
-/// and again afterwards, because a topic may have been deleted in between.
+/// Makes a plan and checks it. If ZooKeeper holds what was copied, dual-write is then paused, and the plan made again.
+/// The brokers are checked before the pause, so that a refusal pauses nothing, and again afterwards, because a topic
+/// may have been deleted in between.
 async fn drain_and_plan(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
@@ -350,7 +354,7 @@ async fn drain_and_plan(
     Ok((plan, Some(held)))
 }
 
-/// Pauses dual-write, retrying within the limit until it is reached.
+/// Pauses dual-write. If it is not running yet, this retries for up to `drain_max`.
 async fn pause_dual_write(
     ports: &RollbackPorts,
     handle: &MigrationHandle,
@@ -372,8 +376,8 @@ async fn pause_dual_write(
             plan_with_retries(ports, &image, None).await?;
         }
         let status = handle.watch().borrow().clone();
-        let for_good = matches!(status.state, DriverState::Blocked | DriverState::ZkGoverned);
-        if for_good || Instant::now() >= deadline {
+        let needs_operator = matches!(status.state, DriverState::Blocked | DriverState::ZkGoverned);
+        if needs_operator || Instant::now() >= deadline {
             let reason = match status.reason {
                 Some(reason) => reason.to_string(),
                 None => why_not,
@@ -411,15 +415,15 @@ async fn verify_election(
     loop {
         let governance = ports.role.read_active_controller().await;
         let waited = began.elapsed();
-        let over = waited >= options.election_max;
+        let has_timed_out = waited >= options.election_max;
         match governance {
-            Ok(now) if over || now.brokers.is_empty() || now.controller.is_some() => {
+            Ok(current) if has_timed_out || current.brokers.is_empty() || current.controller.is_some() => {
                 let partition_epoch_max = ports.role.read_partition_epoch_max().await?;
                 return Ok(RollbackOutcome {
-                    elected: now.elected_broker(),
-                    other_kraft_controller: now.controller.and_then(|(id, kraft)| kraft.map(|_| id)),
-                    epoch: now.epoch,
-                    brokers: now.brokers,
+                    elected: current.elected_broker(),
+                    other_kraft_controller: current.controller.and_then(|(id, kraft)| kraft.map(|_| id)),
+                    epoch: current.epoch,
+                    brokers: current.brokers,
                     plan,
                     wrote,
                     partition_epoch_max,
@@ -428,7 +432,7 @@ async fn verify_election(
                     leftover_replicas: LeftoverReplicas::new(),
                 });
             }
-            Err(error) if over || error.kind() != ErrorKind::Unavailable => return Err(error),
+            Err(error) if has_timed_out || error.kind() != ErrorKind::Unavailable => return Err(error),
             Ok(_) | Err(_) => sleep(PAUSE).await,
         }
     }

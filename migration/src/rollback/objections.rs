@@ -1,4 +1,5 @@
-//! The brokers that stand in the way of a rollback, because the controller that is elected afterwards does not know what we know.
+//! The brokers that stand in the way of a rollback. The ZooKeeper-mode controller that is elected afterwards does not
+//! know what happened to them during the migration, and could lose messages.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,8 +19,9 @@ use crate::runner::MigrationHandle;
 /// How many topics a reason names for one broker.
 const NAMED_MAX: usize = 5;
 
-/// Why a rollback is refused. [`despite_brokers`](super::RollbackOptions::despite_brokers) overrides all of it, so all of it is named
-/// at once. The default has no objection.
+/// Why a rollback is refused. All objections are reported together, because
+/// [`despite_brokers`](super::RollbackOptions::despite_brokers) overrides all of them at once. The default value has
+/// none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RollbackObjections {
@@ -31,7 +33,8 @@ pub struct RollbackObjections {
     pub unseen_restarts: Vec<NodeId>,
     /// Replicas of deleted topics. The next controller would never delete them, and would give their names to new topics.
     pub leftover_replicas: LeftoverReplicas,
-    /// Those of `leftover_replicas` that were running when last seen, but have not listed their topics, each with the reason.
+    /// The brokers in `leftover_replicas` that were running when last seen, but have not listed their topics, each with
+    /// the reason.
     pub silent_brokers: BTreeMap<NodeId, String>,
 }
 
@@ -91,6 +94,7 @@ impl fmt::Display for RollbackObjections {
 
 impl std::error::Error for RollbackObjections {}
 
+/// The items separated by commas; `None` if there are none.
 fn join(items: impl IntoIterator<Item: fmt::Display>) -> Option<String> {
     let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
     if items.is_empty() {
@@ -140,9 +144,12 @@ fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {
     brokers.map(|(id, _)| id).collect()
 }
 
-/// ZooKeeper alone can't tell, because an ISR that was decided before a restart may be written after it. So a broker that shares an ISR in
-/// the log counts too, unless the log's registration is in ZooKeeper mode and [`RunState::Current`]. With migration settings that takes a
-/// heartbeat, which only a running migration can have had.
+/// Whether the log shows that this broker's restart may have gone unnoticed while it shares an ISR with other brokers.
+///
+/// ZooKeeper alone can't tell, because an ISR that was decided before a restart may be written after it. So any broker
+/// that shares an ISR in the log counts, unless it is registered there in ZooKeeper mode, and that registration is
+/// [`RunState::Current`]. For a broker with migration settings this requires a heartbeat, which only a running
+/// migration can have received.
 fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
     let id = restart.id;
     let znode = BrokerIncarnation::Znode { czxid: restart.czxid };

@@ -31,8 +31,8 @@ pub(super) async fn bootstrap(
         .map(drop)
 }
 
-/// From 3.6-IV1 on a transaction, as Kafka writes it; before that, the records alone, with a state only if the version
-/// has one.
+/// The record that sets `metadata.version`. From 3.6-IV1 on it is followed by the migration state, and both are wrapped
+/// in a transaction, as Kafka writes them.
 fn first_records(version: MetadataVersion, state: ZkMigrationState) -> Vec<VersionedRecord> {
     let level = FeatureLevelRecord {
         name: MetadataVersion::FEATURE_NAME.to_owned(),

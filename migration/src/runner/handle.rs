@@ -37,7 +37,7 @@ pub(super) enum RunnerRequest {
     Hold(HoldRequest),
     /// Take the brokers over.
     TakeOver(TakeoverOrder),
-    /// Take `TakeOver` back if it is not too late; the answer is the driver's state.
+    /// Withdraw `TakeOver` if it is not too late; the answer is the driver's state.
     CancelTakeover(oneshot::Sender<DriverState>),
     /// Probe the brokers again; the answer comes once the status no longer has the old results.
     ProbeAgain(oneshot::Sender<()>),
@@ -94,8 +94,8 @@ impl MigrationHandle {
         &self.deleted_topics
     }
 
-    /// Writes what the log has now, waits for it to be settled, and pauses dual-write until the returned guard is
-    /// dropped. The log goes on.
+    /// Writes what the log has now, waits until ZooKeeper has acknowledged it, and pauses dual-write until the returned
+    /// guard is dropped. The log keeps accepting changes.
     ///
     /// # Errors
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile.
@@ -132,9 +132,9 @@ impl MigrationHandle {
         }
     }
 
-    /// Waits until the store has been asked what brokers have written, and the log has all of it that it can hold. A gate that
-    /// judges settings calls this first, because a new leader is in DUAL_WRITE before it has first read them. Once the migration is
-    /// finalized it returns at once.
+    /// Waits until the settings and topics that brokers have written to the store are imported into the log, as far as
+    /// the log can hold them. A check that judges settings calls this first, because a new leader is in DUAL_WRITE
+    /// before its first import. Once the migration is finalized it returns at once.
     ///
     /// # Errors
     /// `Unavailable`: dual-write does not run, or has just ended.
@@ -149,8 +149,8 @@ impl MigrationHandle {
         self.wait_for_settings_turn().await.map(drop)
     }
 
-    /// Takes [`Self::take_over`] back. Returns the driver's state at that point: in WAIT_FOR_BROKERS, nothing is claimed until
-    /// `takeover` is called again; once ZooKeeper is being claimed it is too late.
+    /// Withdraws [`Self::take_over`]. Returns the driver's state at that point. In WAIT_FOR_BROKERS, nothing is claimed
+    /// until `take_over` is called again. Once ZooKeeper is being claimed it is too late.
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
@@ -201,9 +201,9 @@ impl MigrationHandle {
         self.requests.send(RunnerRequest::FullSync).await.map_err(|_| stopped_error())?;
         loop {
             let state = status.borrow_and_update().state;
-            let wanted = *repairs.borrow_and_update();
+            let is_sync_pending = *repairs.borrow_and_update();
             match state {
-                DriverState::DualWrite if !wanted => return Ok(()),
+                DriverState::DualWrite if !is_sync_pending => return Ok(()),
                 DriverState::Inactive | DriverState::Blocked | DriverState::ZkGoverned => {
                     return Err(not_writing_error(state));
                 }
@@ -226,7 +226,7 @@ impl MigrationHandle {
     /// stopped before the answer; the migration state in the status shows the outcome.
     pub async fn finalize(&self, options: FinalizeOptions) -> Result<FinalizationOutcome> {
         // Once the migration is finalized it stays so, whichever controller did it.
-        let done = || {
+        let outcome_if_finalized = || {
             let image = self.log.image();
             if image.zk_migration_state() != ZkMigrationState::PostMigration {
                 return None;
@@ -235,8 +235,8 @@ impl MigrationHandle {
         };
 
         let caught_up = self.catch_up_with_brokers().await;
-        if let Some(done) = done() {
-            return Ok(done);
+        if let Some(outcome) = outcome_if_finalized() {
+            return Ok(outcome);
         }
         caught_up?;
         if let Some(refusal) = run_finalization_check(self.finalization_check.as_deref(), options).await {
@@ -246,9 +246,9 @@ impl MigrationHandle {
         let (answer, answered) = oneshot::channel();
         self.requests.send(RunnerRequest::Finalize(options, answer)).await.map_err(|_| stopped_error())?;
         match answered.await {
-            Ok(Err(error)) if error.outcome() == WriteOutcome::NotApplied => done().ok_or(error),
+            Ok(Err(error)) if error.outcome() == WriteOutcome::NotApplied => outcome_if_finalized().ok_or(error),
             Ok(answer) => answer,
-            Err(_) => done().ok_or_else(|| {
+            Err(_) => outcome_if_finalized().ok_or_else(|| {
                 Error::unknown(
                     ErrorKind::Unavailable,
                     "dual-write stopped while the migration was being finalized; the status shows whether it succeeded",
@@ -257,8 +257,8 @@ impl MigrationHandle {
         }
     }
 
-    /// A broker asks to be registered. It is in the log once an image contains its incarnation id; answer with the
-    /// epoch of that registration. For a controller that serves brokers.
+    /// Handles a broker's request to be registered, for a controller that serves brokers. The broker is registered once
+    /// an image contains its incarnation id; then answer it with the epoch of that registration.
     ///
     /// # Errors
     /// The rule that the request breaks; the refusal has Kafka's error code. The refusal is kept for the report.
@@ -267,13 +267,13 @@ impl MigrationHandle {
             .unwrap_or(Err(RegistrationRefusal::NotTheController))
     }
 
-    /// A client asks for the log or for a registration as broker `id`, and the embedding controller does not allow that to
-    /// `principal` (`User:name`). This is added to the report, and decides nothing.
+    /// Records that the embedding controller has refused `principal` (`User:name`) to fetch the log or to register as
+    /// broker `id`. This only appears in the report, and affects no decision.
     pub fn note_unauthorized(&self, id: NodeId, principal: String) {
         self.update_sessions(|sessions, context| sessions.note_unauthorized(id, principal, context));
     }
 
-    /// A broker sends a heartbeat. Returns how far its shutdown is, if it wants to shut down.
+    /// Handles a broker's heartbeat. Returns the progress of its shutdown, if it wants to shut down.
     ///
     /// # Errors
     /// `STALE_BROKER_EPOCH`: the log has no registration with this epoch by the broker itself; it must register again.
@@ -287,24 +287,27 @@ impl MigrationHandle {
             .unwrap_or(Err(ResponseError::NotController))
     }
 
-    /// A broker has sent nothing for the length of a session, so it is fenced.
+    /// Records that a broker has sent nothing for the length of a session, so that it gets fenced.
     pub fn note_session_ended(&self, id: NodeId) {
         self.update_sessions(|sessions, _| sessions.expire(id));
     }
 
-    /// A broker reports that these of its log directories have failed. They are removed from its registration.
+    /// Records that these log directories of a broker have failed, so that they are removed from its registration.
     pub fn note_directories_failed(&self, id: NodeId, failed: &[DirectoryId]) {
         self.update_sessions(|sessions, _| sessions.handle_failed_directories(id, failed));
     }
 
-    /// A broker is about to be unregistered: its session is no reason to register it again.
+    /// Forgets the session of a broker that is about to be unregistered, so that the session does not get it registered
+    /// again.
     pub fn note_broker_unregistered(&self, id: NodeId) {
         self.update_sessions(|sessions, _| sessions.forget(id));
     }
 
-    /// Reports that in this epoch no partition is led any more by a broker that is gone if another replica could lead
-    /// it. For a controller that elects leaders. If a new active controller must send brokers everything, it waits for
-    /// this call, but at most a second; otherwise brokers would learn of new leaders only after all of it.
+    /// Reports that the first elections of this epoch are done: a broker that is gone no longer leads any partition
+    /// that another replica could lead. For a controller that elects leaders.
+    ///
+    /// A new active controller waits up to a second for this call before it sends brokers the full metadata. Otherwise
+    /// brokers would learn of the new leaders only after that large update.
     pub fn note_leaders_elected(&self, epoch: KRaftLeaderEpoch) {
         self.elected.send_if_modified(|elected| elected.replace(epoch) != Some(epoch));
     }
@@ -314,9 +317,9 @@ impl MigrationHandle {
         self.registry.present()
     }
 
-    /// The brokers whose registration in `image` is of a run that is known to be over
+    /// The brokers whose registration in `image` belongs to a process that is known to have ended
     /// (`broker_registry::has_run_ended`). A controller that serves brokers must take them out of every leadership and
-    /// ISR once they are fenced: their next run is not registered before.
+    /// ISR once they are fenced, because their next process is not registered until then.
     pub fn ended_broker_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         self.registry.brokers_where(image, None, broker_registry::has_run_ended)
     }
@@ -333,12 +336,12 @@ impl MigrationHandle {
         self.registry.brokers_where(image, present, broker_registry::is_unheard)
     }
 
-    /// What this leader has heard from the brokers.
+    /// The registration requests and heartbeats that this leader has received from the brokers.
     pub(crate) fn broker_sessions(&self) -> broker_registry::BrokerSessions {
         self.registry.sessions().borrow().clone()
     }
 
-    /// `None` if this controller does not lead.
+    /// Applies `change` to the brokers' sessions, and returns its result; `None` if this controller does not lead.
     fn update_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions, ClusterContext<'_>) -> T) -> Option<T> {
         let image = self.log.image();
         let settings = self.registry.settings();

@@ -61,8 +61,8 @@ struct RunningOrder {
     work: OrderFuture,
 }
 
-/// When to go on without an event, and the epoch in which that was decided. A deadline rather than a pause, so that
-/// other events don't postpone it.
+/// A timer, and the epoch in which it was set. It is a deadline rather than a pause, so that other events don't
+/// postpone it.
 #[derive(Clone, Copy)]
 struct EpochDeadline {
     at: Instant,
@@ -111,8 +111,9 @@ pub struct Migration {
     retry: Option<EpochDeadline>,
     /// When the announced finalization is due.
     finalization_deadline: Option<EpochDeadline>,
-    /// Since when the driver is in its state, and since when it has been waiting.
+    /// Since when the driver has been in its state.
     since: Instant,
+    /// Since when the driver has had a reason to wait.
     waiting_since: Option<Instant>,
     /// The warnings and the reason that were logged last. They are logged again only if they have changed.
     last_logged_warnings: Vec<String>,
@@ -244,14 +245,14 @@ impl Migration {
         let mut dual_write = self.shared.dual_write.subscribe();
 
         let retry_first = self.options.retry.first;
-        let again_after = |failed: bool| if failed { retry_first } else { Duration::ZERO };
+        let pause_before_next_read = |failed: bool| if failed { retry_first } else { Duration::ZERO };
         let announcer = controllers.announcer();
         let mut brokers = next_brokers(broker_ids, Duration::ZERO);
         let mut voters = next_voters(controllers, Duration::ZERO);
         let mut sessions = self.shared.registry.sessions();
         let mut delivery_failures = self.shared.registry.delivery_failures();
 
-        let mut known: Option<LeaderAndEpoch> = None;
+        let mut known_leader: Option<LeaderAndEpoch> = None;
         let mut under_way: Option<RunningOrder> = None;
         loop {
             if self.is_zookeeper_unneeded() {
@@ -263,10 +264,10 @@ impl Migration {
             let answer = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stop) => return Ok(()),
-                leader = log.wait_for_leadership(known) => {
+                leader = log.wait_for_leadership(known_leader) => {
                     let leader = leader?;
-                    let news = detect_leadership_change(known, leader);
-                    known = Some(leader);
+                    let news = detect_leadership_change(known_leader, leader);
+                    known_leader = Some(leader);
                     news
                 }
                 (epoch, event, claim) = wait_for_order(&mut under_way) => {
@@ -291,7 +292,7 @@ impl Migration {
                     event.map(|event| DriverAnswer { epoch, event })
                 }
                 (broker_ids, seen) = &mut brokers, if !self.is_zookeeper_unneeded() => {
-                    brokers = next_brokers(broker_ids, again_after(seen.is_err()));
+                    brokers = next_brokers(broker_ids, pause_before_next_read(seen.is_err()));
                     self.note_zookeeper_reachable(seen.is_ok(), announcer.as_deref());
                     let news = self.shared.registry.update_brokers(&mut self.presence, seen);
                     self.handle_broker_change(news)
@@ -304,7 +305,7 @@ impl Migration {
                     None
                 }
                 (controllers, seen) = &mut voters => {
-                    voters = next_voters(controllers, again_after(seen.is_err()));
+                    voters = next_voters(controllers, pause_before_next_read(seen.is_err()));
                     self.handle_voter_change(seen)
                 }
                 Some(request) = requests.recv() => self.handle_request(request),
@@ -317,7 +318,8 @@ impl Migration {
             let before = self.driver.state;
             self.handle_answer(answer, &mut under_way);
             if self.driver.state == DriverState::DualWrite && before != DriverState::DualWrite {
-                // Voters may have changed since the decision, when there was no dual-write that this could end.
+                // The voters' flags may have changed since the decision, and such changes are ignored until dual-write
+                // runs.
                 if let Some(news) = self.handle_flag_change() {
                     self.handle_answer(news, &mut under_way);
                 }
@@ -338,8 +340,8 @@ impl Migration {
         }
     }
 
-    /// Whether brokers may be served. While overruling they may not, because elections would be based on leaders and
-    /// ISRs that the other controller has changed since.
+    /// Whether brokers may be served. They may not while this leader overrules another controller, because elections
+    /// would be based on leaders and ISRs that the other controller has changed since.
     fn authority(&self) -> LeaderAuthority {
         if self.shared.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return LeaderAuthority::Assumed;
@@ -515,12 +517,12 @@ impl Migration {
         Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
     }
 
-    /// The brokers, or what is known of them, have changed: a driver that waits for them looks again at once.
-    fn handle_broker_change(&mut self, news: bool) -> Option<DriverAnswer> {
-        if news {
+    /// If `has_changed`, assesses the brokers again, and makes a driver that waits for them retry at once.
+    fn handle_broker_change(&mut self, has_changed: bool) -> Option<DriverAnswer> {
+        if has_changed {
             self.assess();
         }
-        self.retry_now_if(news && self.driver.state == DriverState::WaitForBrokers)
+        self.retry_now_if(has_changed && self.driver.state == DriverState::WaitForBrokers)
     }
 
     fn assess(&mut self) {
@@ -530,9 +532,11 @@ impl Migration {
     /// Handles the voters' announcements, or the failure to get them.
     fn handle_voter_change(&mut self, voters: Result<VoterAnnouncements>) -> Option<DriverAnswer> {
         match voters {
-            Ok(now) => {
-                self.shared.registry.update_voters(&now, self.driver.leadership.map(|leadership| leadership.id));
-                self.shared.voters.send_replace(WatchState::Known(now));
+            Ok(announcements) => {
+                self.shared
+                    .registry
+                    .update_voters(&announcements, self.driver.leadership.map(|leadership| leadership.id));
+                self.shared.voters.send_replace(WatchState::Known(announcements));
             }
             Err(error) => {
                 WatchState::mark_lost(
@@ -545,36 +549,37 @@ impl Migration {
         self.handle_flag_change()
     }
 
-    /// The voters' flags may have changed. A driver that waits for them looks again at once; one that dual-writes
-    /// learns of the disagreement or, if this controller lacks the flag too, that no controller has it any more.
+    /// Handles a possible change of the voters' flags. A driver that waits for the voters retries at once. A driver
+    /// that dual-writes is told which voters disagree or, if this controller lacks the flag too, that no controller has
+    /// it any more.
     fn handle_flag_change(&mut self) -> Option<DriverAnswer> {
         let leadership = self.driver.leadership?;
-        let own = self.options.migration_enable;
-        let known = self.shared.voters.borrow().known().is_some();
+        let has_own_flag = self.options.migration_enable;
+        let are_voters_known = self.shared.voters.borrow().known().is_some();
         match self.driver.state {
-            DriverState::WaitForControllerQuorum => return self.retry_now_if(known),
+            DriverState::WaitForControllerQuorum => return self.retry_now_if(are_voters_known),
             DriverState::DualWrite => {}
             _ => return None,
         }
         let expected = order::expected_of_controllers(&self.shared.log.image(), leadership.id, &self.options);
-        let peers = self.shared.voters.borrow().peers(&expected, own);
-        if !own && peers.flags == PeerFlags::Nowhere {
+        let peers = self.shared.voters.borrow().peers(&expected, has_own_flag);
+        if !has_own_flag && peers.flags == PeerFlags::Nowhere {
             if self.driver.decision == Some(DriverDecision::DualWriteToFinalize) {
                 return self.retry_now_if(true);
             }
             return Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsGone });
         }
-        let agreed = own && peers.flags == PeerFlags::Everywhere;
-        let warnings = if agreed { Vec::new() } else { peers.disagreement(own, true) };
+        let agreed = has_own_flag && peers.flags == PeerFlags::Everywhere;
+        let warnings = if agreed { Vec::new() } else { peers.disagreement(has_own_flag, true) };
         if warnings == self.driver.warnings {
             return None;
         }
         Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsDiffer(warnings) })
     }
 
-    /// Makes the next attempt due at once, if one is planned.
-    fn retry_now_if(&mut self, now: bool) -> Option<DriverAnswer> {
-        let retry = if now { self.retry.take() } else { None };
+    /// If `condition` holds and a retry is scheduled, makes it due at once.
+    fn retry_now_if(&mut self, condition: bool) -> Option<DriverAnswer> {
+        let retry = if condition { self.retry.take() } else { None };
         retry.map(|retry| DriverAnswer { epoch: retry.epoch, event: DriverEvent::RetryDue })
     }
 
@@ -612,7 +617,8 @@ impl Migration {
         None
     }
 
-    /// An operator decides now, so results from up to a minute ago must not count.
+    /// Discards the probes that brokers have passed, and checks the brokers again. An operator is about to decide, so
+    /// results from up to a minute ago must not count.
     fn probe_again(&mut self) -> Option<DriverAnswer> {
         if let Some((channel, _)) = &self.shared.channel {
             channel.expire_probes();
@@ -632,6 +638,7 @@ impl Migration {
         }
     }
 
+    /// Starts the automatic finalization: runs the application's check, and then sends the request to the dual writer.
     fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<PendingFinalization> {
         let options = FinalizeOptions::default();
         let (sender, answered) = oneshot::channel();
@@ -640,7 +647,8 @@ impl Migration {
         let writer = self.to_writer.clone();
         let turns = self.turns.clone();
         let answer = async move {
-            // The same as `MigrationHandle::catch_up_with_brokers`, because the check may judge what brokers have written.
+            // First import what brokers have written, as `MigrationHandle::catch_up_with_brokers` does, because the
+            // check may judge it.
             drop(take_turn(&turns).await?);
             if let Some(refusal) = run_finalization_check(check.as_deref(), options).await {
                 return Some(Ok(refusal));
@@ -651,7 +659,7 @@ impl Migration {
         Some(PendingFinalization { epoch, answer: Box::pin(answer) })
     }
 
-    /// The request, with guards that look at the state at the time of the check.
+    /// Builds the request to finalize. Its guard reads the brokers and the voters each time that it is called, not now.
     fn finalize_request(
         &self,
         options: FinalizeOptions,
@@ -737,7 +745,7 @@ impl Migration {
         });
     }
 
-    /// Starts an order.
+    /// The future that carries out `order`. `None` if this controller does not lead, or if the effect needs no future.
     fn start_order(&mut self, order: DriverEffect) -> Option<OrderFuture> {
         let claim = std::mem::take(&mut self.claim);
         let shared = self.shared.clone();
@@ -797,7 +805,7 @@ impl Migration {
     }
 }
 
-/// Runs some work to its end, and another future as far as it gets meanwhile.
+/// Runs `work` to its end. `other` runs concurrently, and is dropped if it has not finished by then.
 async fn run_alongside<T>(work: impl Future<Output = T>, other: impl Future<Output = ()>) -> T {
     tokio::pin!(work, other);
     tokio::select! {
@@ -863,11 +871,13 @@ async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     }
 }
 
-fn detect_leadership_change(known: Option<LeaderAndEpoch>, now: LeaderAndEpoch) -> Option<DriverAnswer> {
-    let gained = now.active && known.is_none_or(|known| !known.active || known.epoch != now.epoch);
-    match now.leader {
-        Some(id) if gained => Some(DriverAnswer::leadership(Some(KraftLeadership { id, epoch: now.epoch }))),
-        _ if now.active => None,
+/// The event for the driver when the log reports `current` after `known`; `None` if this node still leads in the same
+/// epoch.
+fn detect_leadership_change(known: Option<LeaderAndEpoch>, current: LeaderAndEpoch) -> Option<DriverAnswer> {
+    let gained = current.active && known.is_none_or(|known| !known.active || known.epoch != current.epoch);
+    match current.leader {
+        Some(id) if gained => Some(DriverAnswer::leadership(Some(KraftLeadership { id, epoch: current.epoch }))),
+        _ if current.active => None,
         _ => Some(DriverAnswer::leadership(None)),
     }
 }

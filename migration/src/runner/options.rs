@@ -54,8 +54,9 @@ pub struct MigrationOptions {
     pub metadata_version: MetadataVersion,
     /// Which brokers in ZooKeeper mode are served.
     pub service: BrokerServiceKind,
-    /// Whether brokers are registered and fenced in the log. Not for a controller that only runs for a rollback: it elects no
-    /// leaders, and if it registered the new run of a broker, no later controller could notice that restart.
+    /// Whether brokers are registered and fenced in the log. Turn it off for a controller that only runs for a
+    /// rollback: it elects no leaders, and if it registered the new process of a broker, no later controller could
+    /// notice that restart.
     pub registers_brokers: bool,
     /// The controllers' `inter.broker.listener.name`, in upper case, where brokers in ZooKeeper mode are reached;
     /// `None` if nothing is sent to them.

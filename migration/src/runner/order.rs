@@ -33,15 +33,16 @@ use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
 use crate::shared_settings;
 use crate::store_answers::{CopyCheck, check_claim_follow_up};
 
-/// How often a sync takes over changes that others made in ZooKeeper before it is retried later.
+/// How many rounds a sync makes, each importing what others have changed in ZooKeeper, before it fails and is retried
+/// later.
 const SYNC_ATTEMPTS_MAX: u32 = 10;
 
 /// The timeout of the first survey of ZooKeeper. No broker is registered or fenced before it, and trying to
 /// reach an unavailable ZooKeeper takes longer than a broker's session lasts.
 const FIRST_SURVEY_MAX: Duration = Duration::from_secs(5);
 
-/// How long after its start a controller may begin to lead with the permission to overrule. A follower never uses its
-/// permission up, and must not apply it to another incident days later.
+/// The permission to overrule applies only to a leadership that begins within this time after the controller's start. A
+/// follower never uses its permission up, and must not apply it to another incident days later.
 const OVERRULING_PERMITTED_FOR: Duration = Duration::from_secs(3600);
 
 /// What each order passes on to the next: the writer of the present claim, and the image that ZooKeeper then holds.
@@ -105,8 +106,8 @@ pub(super) fn expected_of_controllers(
 }
 
 impl OrderContext {
-    /// The order to gather the facts for a decision. Only the `first` survey of a leadership has a time limit, because
-    /// ZooKeeper may be slow.
+    /// The order to gather the facts for a decision. Only the `first` survey of a leadership has a time limit. Later
+    /// ones have none, because ZooKeeper may just be slow.
     pub(super) fn survey(
         self,
         claim: ClaimState,
@@ -135,16 +136,17 @@ impl OrderContext {
         self.log.end().await?;
         let image = self.log.image();
         let log = LogFinding::of(&image);
-        let own = options.migration_enable;
+        let has_own_flag = options.migration_enable;
 
         let mut voters = self.voters.subscribe();
-        // The flags of the others change nothing here, and these controllers may be gone for good.
+        // In states POST_MIGRATION and NONE the other voters' flags don't matter, and those voters may be gone for
+        // good.
         if !matches!(log, LogFinding::Post | LogFinding::Born) {
             WatchState::wait_for_first(&mut voters).await;
         }
-        let peers = voters.borrow().peers(&expected_of_controllers(&image, leadership.id, options), own);
+        let peers = voters.borrow().peers(&expected_of_controllers(&image, leadership.id, options), has_own_flag);
 
-        let mut facts = DecisionFacts { log, has_own_flag: own, peers, marker: MarkerFinding::NotAsked, refusal: None };
+        let mut facts = DecisionFacts { log, has_own_flag, peers, marker: MarkerFinding::NotAsked, refusal: None };
         if facts.decision() == DriverDecision::LookAtZooKeeper {
             let expected = self.expected_store_content();
             let surveying = timeout(survey_max, self.store.survey(&leadership, &expected));
@@ -160,8 +162,8 @@ impl OrderContext {
         Ok(facts)
     }
 
-    /// The image at the log's end, as long as the log is in our epoch. The records of a newer leader are for that
-    /// leader to claim with and to sync.
+    /// The image at the log's end. Fails if the log has records of a newer epoch, because only the newer leader may
+    /// claim ZooKeeper with them, or sync them.
     async fn read_image_of(&self, leadership: KraftLeadership) -> Result<MetadataImage> {
         self.log.end().await?;
         let image = self.log.image();
@@ -263,8 +265,8 @@ impl OrderContext {
             claimed.batch_end = None;
         }
         if claimed.next == ClaimFollowUp::Resume {
-            // From now on, not only from the first batch on, because the log may be purged while requests are sent to
-            // the brokers.
+            // Hold the log's records from now on, not only from the first batch on, because the log may be purged while
+            // requests are sent to the brokers.
             self.log.hold(claimed.position.end_offset);
             image = match self.acknowledged.image_at(claimed.position) {
                 Some(image) if has_records_after(&*self.log, claimed.position).await? => Some(image),
@@ -303,7 +305,7 @@ impl OrderContext {
     /// Skips producer ids that the brokers' former controller may still hand out before it learns that it was replaced:
     /// two producers with the same id can cause lost messages. From here on the log hands out other ids.
     pub(super) async fn leave_out_producer_ids(&self, leadership: KraftLeadership) -> Result<()> {
-        let behind_them = |image: &MetadataImage| {
+        let skip_ids = |image: &MetadataImage| {
             if ReservedRange::containing(image.producer_id()).is_some() {
                 return Vec::new();
             }
@@ -311,7 +313,7 @@ impl OrderContext {
             let record = ProducerIdsRecord { next_producer_id: ProducerId(next), ..Default::default() };
             vec![VersionedRecord::new(record, 0)]
         };
-        append_at_the_end(&*self.log, leadership.epoch, behind_them).await.map(drop)
+        append_at_the_end(&*self.log, leadership.epoch, skip_ids).await.map(drop)
     }
 
     /// The order to make ZooKeeper equal to the image.
@@ -371,9 +373,11 @@ impl OrderContext {
         })
     }
 
-    /// Writes into the log what ZooKeeper has and `image` lacks. Records about brokers and partitions are written all
-    /// the time, and only affect this if it is about partitions. If anything else was written since the image, the next
-    /// sync finds the rest again.
+    /// Appends the records in `ahead`, which ZooKeeper has and `image` lacks.
+    ///
+    /// Unrelated records may have been appended since `image`: those about brokers, and those about leaders or producer
+    /// ids unless `ahead` has partitions or producer ids too. If any other record came first, this stops early, and the
+    /// next sync finds the rest again.
     async fn append_zookeeper_changes(
         &self,
         ahead: Vec<VersionedRecord>,

@@ -26,9 +26,9 @@ use crate::propagate::{
 /// How long to wait after a failure of the channel.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The shortest and the longest pause before brokers are sent what they had no room for. In between, the pause is a
-/// multiple of the time that it takes to find out what they lack, so one broker that does not answer costs little,
-/// however much else changes.
+/// The shortest and the longest pause before brokers whose queues were full are sent what they lack. Within these
+/// bounds, the pause is `RESUME_DELAY_FACTOR` times as long as the last propagation took. So a broker that does not
+/// answer costs little, however much else changes.
 const RESUME_DELAY_MIN: Duration = Duration::from_millis(20);
 const RESUME_DELAY_MAX: Duration = Duration::from_secs(1);
 const RESUME_DELAY_FACTOR: u32 = 20;
@@ -47,10 +47,10 @@ const ANNOUNCED_EVERY: Duration = Duration::from_millis(500);
 /// How often it is checked whether brokers have deleted a topic. A client may be waiting to create it again.
 const CONFIRMED_EVERY: Duration = Duration::from_millis(20);
 
-/// The last leadership in which all partitions that can have a leader among the live brokers have one.
+/// The last epoch whose first elections are done, so that every partition that can have a live leader has one.
 pub(super) type ElectionWatch = watch::Receiver<Option<KRaftLeaderEpoch>>;
 
-/// The claim under which brokers are served; claims are numbered.
+/// The claim under which brokers are served, as the controller and the claim's number; `None` while none are served.
 type ActiveClaim = Option<(ActingController, u64)>;
 
 /// Sends metadata to the brokers. Clones share their state.
@@ -64,9 +64,9 @@ pub(super) struct PropagationHandle {
 }
 
 impl PropagationHandle {
-    /// Creates the sender over `channel`, and its work, which runs until the log has stopped. `listener` is where
-    /// brokers are reached; `relay_endpoints` is where brokers without migration settings reach this controller, by the
-    /// name of the listener.
+    /// Creates the handle, and the future that sends metadata over `channel` until the log has stopped. `listener` is
+    /// where brokers are reached; `relay_endpoints` is where brokers without migration settings reach this controller,
+    /// by the name of the listener.
     pub(super) fn new(
         log: Arc<dyn MetadataLog>,
         channel: Arc<dyn BrokerChannel>,
@@ -102,11 +102,11 @@ impl PropagationHandle {
             number = self.claims.fetch_add(1, Ordering::Relaxed) + 1;
             self.acting.send_replace(Some((controller, number)));
         }
-        // It ends only with the log, whose error is reported elsewhere.
+        // This fails only if the log has stopped, and that error is reported elsewhere.
         let _ = self.last_propagated_claim.wait_for(|propagated| *propagated >= number).await;
     }
 
-    /// Another controller serves the brokers now, or none.
+    /// Stops serving the brokers, because this controller no longer leads.
     pub(super) fn stop(&self) {
         self.acting.send_if_modified(|acting| acting.take().is_some());
     }
@@ -123,11 +123,11 @@ pub(super) struct PropagationSources {
 }
 
 impl PropagationSources {
-    /// What brokers know from the previous active controller; nothing if yet another controller may have sent them
-    /// something since.
-    async fn read_inherited_progress(&self, log: &dyn MetadataLog, now: ActingController) -> InheritedProgress {
+    /// What brokers know from the previous active controller. That counts only if its ZooKeeper controller epoch comes
+    /// directly before ours, because otherwise a third controller may have sent them something since.
+    async fn read_inherited_progress(&self, log: &dyn MetadataLog, controller: ActingController) -> InheritedProgress {
         let taken = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress());
-        let Some(taken) = taken.filter(|taken| taken.zk_epoch.0.checked_add(1) == Some(now.zk_epoch.0)) else {
+        let Some(taken) = taken.filter(|taken| taken.zk_epoch.0.checked_add(1) == Some(controller.zk_epoch.0)) else {
             return InheritedProgress::default();
         };
         match tokio::time::timeout(READ_WITHIN, InheritedProgress::read(log, taken)).await {
@@ -163,10 +163,12 @@ impl PropagationSources {
         self.deleted_topics.awaits_answers()
     }
 
+    /// Announces to the other controllers how far each broker has accepted its requests.
     fn announce(&self, propagator: &mut MetadataPropagator, controller: ActingController, channel: &dyn BrokerChannel) {
         let mut brokers = propagator.accepted_offsets(&channel.taken());
         propagator.forget_taken_deletions(&brokers);
-        // A standby may know a deletion that this controller could not send, and would count the progress as its answer.
+        // Leave out brokers that may have stray replicas. A standby may know of a deletion that this controller could
+        // not send, and would wrongly conclude from the progress that the broker has answered it.
         brokers.retain(|id, _| !self.deleted_topics.may_have_stray_replicas(*id));
         if let Some(announcer) = &self.announcer {
             announcer.announce_progress(PropagationProgress { zk_epoch: controller.zk_epoch, brokers });
@@ -197,8 +199,8 @@ async fn run_propagation(
     let mut resume_at: Option<Instant> = None;
     let mut departures = ReplicaDepartures::default();
     loop {
-        let now = *acting.borrow_and_update();
-        let Some((controller, number)) = now else {
+        let active_claim = *acting.borrow_and_update();
+        let Some((controller, number)) = active_claim else {
             if let Some((mut propagator, _)) = serving.take() {
                 departures = std::mem::take(propagator.departures_mut());
                 propagator.end(&*channel).await;
@@ -217,7 +219,7 @@ async fn run_propagation(
             let departures = std::mem::take(&mut departures);
             let mut propagator =
                 propagator_of(controller).with_departures(departures).with_inherited_progress(inherited);
-            // A failure here is made up for below.
+            // A failure here is ignored, because `propagate` below makes up for it.
             if propagator.send_greetings(&*channel, &log.image()).await.unwrap_or(true) {
                 sources.wait_for_elections(controller.kraft_epoch).await;
             }
@@ -254,6 +256,7 @@ async fn run_propagation(
                 continue;
             }
         }
+        // Wait until there is something to send. Meanwhile, confirm deletions and announce the brokers' progress.
         loop {
             let is_deleting = sources.confirm_deletions(propagator, &*channel);
             tokio::select! {

@@ -46,8 +46,8 @@ pub(super) struct BrokerRegistry {
     delivery_failures: watch::Receiver<BTreeMap<NodeId, String>>,
 }
 
-/// What a leadership knows of the brokers beside the log. It is discarded with the leadership, because brokers may have
-/// restarted under another leader, and outdated knowledge would be held against them.
+/// What a leader knows about the brokers in addition to the log. It is discarded when the leadership ends, because
+/// brokers may restart under another leader, and would then be judged by outdated facts.
 struct LeaderSessions {
     leadership: KraftLeadership,
     /// The brokers' requests, reported by the controller that embeds the migration.
@@ -117,7 +117,7 @@ impl BrokerRegistry {
         let sender = &leader.as_ref()?.sessions;
         let mut sessions = sender.borrow().clone();
         let answer = change(&mut sessions);
-        // A broker that is refused repeatedly causes no wake-up.
+        // Wake the receivers only on a change, so that a broker that is refused again and again wakes none.
         sender.send_if_modified(|present| {
             let news = *present != sessions;
             *present = sessions;
@@ -139,13 +139,13 @@ impl BrokerRegistry {
     /// Records the brokers in `/brokers/ids`, or the failure to read them. Returns whether anything has changed.
     pub(super) fn update_brokers(&self, presence: &mut PresenceTracker, brokers: Result<PresentBrokers>) -> bool {
         match brokers {
-            Ok(now) => {
-                let changes = presence.update(now.clone());
+            Ok(current) => {
+                let changes = presence.update(current.clone());
                 for change in &changes {
                     tracing::info!(?change, "/brokers/ids");
                 }
-                self.present.send_replace(Some(now.clone()));
-                let before = self.brokers.send_replace(WatchState::Known(now));
+                self.present.send_replace(Some(current.clone()));
+                let before = self.brokers.send_replace(WatchState::Known(current));
                 !changes.is_empty() || before.known().is_none()
             }
             Err(error) => {
@@ -156,14 +156,15 @@ impl BrokerRegistry {
         }
     }
 
-    /// `/brokers/ids` is no longer watched. A broker that was last seen there must not keep its own next run out.
+    /// Forgets the brokers in `/brokers/ids`, which is no longer watched. Otherwise a broker that was last seen there
+    /// would keep its own next process from registering.
     pub(super) fn forget_present(&self) {
         if self.present.send_if_modified(|present| present.take_if(|brokers| !brokers.is_empty()).is_some()) {
             self.brokers.send_replace(WatchState::NotYet);
         }
     }
 
-    /// Takes the voters, including this controller.
+    /// Records the ids of the controllers: the voters, and `own`, which is this controller's.
     pub(super) fn update_voters(&self, voters: &VoterAnnouncements, own: Option<NodeId>) {
         let controllers = voters.keys().copied().chain(own).collect();
         self.settings.send_if_modified(|settings| {
@@ -212,7 +213,7 @@ impl BrokerRegistry {
         }
     }
 
-    /// Forgets every result that could let the claim go on.
+    /// Forgets the results of all probes but the failed ones, so that the claim waits for new results.
     pub(super) fn expire_probes(&self) {
         if let Some(leader) = self.leader_sessions.lock().as_mut() {
             leader.probes.retain(|_, (_, result)| matches!(result, ProbeResult::Failed(_)));
@@ -244,7 +245,8 @@ impl BrokerRegistry {
         assessment.with_probes(&probes).leaving_out(&left_out)
     }
 
-    /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.
+    /// The probe results for the broker processes that are registered in `image`, and the brokers that the operator's
+    /// order leaves out. Both count only under the present leadership.
     fn probes_and_left_out(&self, image: &MetadataImage) -> (BTreeMap<NodeId, ProbeResult>, BTreeSet<NodeId>) {
         let leader = self.leader_sessions.lock();
         let Some(leader) = leader.as_ref() else { return Default::default() };
@@ -275,7 +277,7 @@ impl BrokerRegistry {
         self.present.subscribe()
     }
 
-    /// What the rules know beside the brokers.
+    /// The settings that the rules of [`broker_registry`] need.
     pub(super) fn settings(&self) -> RegistrySettings {
         self.settings.borrow().clone()
     }
@@ -324,8 +326,8 @@ impl RunningRegistrar {
     }
 }
 
-/// Before the first record of a log no broker is registered. A controller that serves brokers does so after the
-/// migration too, and in clusters that never had one.
+/// Whether brokers are registered in a log in this state. They never are before its first record. After the migration,
+/// and in a cluster that never had one, they are only if this controller serves brokers.
 fn registers_in(log: LogFinding, served: bool) -> bool {
     match log {
         LogFinding::Pre | LogFinding::Migration => true,
@@ -344,6 +346,7 @@ fn registers_without_decision(log: LogFinding) -> bool {
     log == LogFinding::Migration
 }
 
+/// Whether a leader that has made this decision registers brokers.
 fn concerns_brokers(decision: DriverDecision, served: bool) -> bool {
     match decision {
         DriverDecision::Finalized | DriverDecision::PlainKRaft => served,

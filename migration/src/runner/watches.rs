@@ -64,8 +64,8 @@ impl<T: Clone> WatchState<T> {
 }
 
 impl WatchState<VoterAnnouncements> {
-    /// The voters other than this one, judged for entering the migration (`own`) or for leaving it. If they are
-    /// unknown, they count as disagreeing.
+    /// Summarizes the other voters. They are judged for entering the migration if this controller has the flag (`own`),
+    /// and otherwise for leaving it. If they are unknown, they count as disagreeing.
     pub(super) fn peers(&self, expected: &ControllerExpectations, own: bool) -> PeerSummary {
         match self.known() {
             Some(voters) => PeerSummary::of(voters, expected, own),

@@ -87,9 +87,8 @@ struct CachedImage {
 }
 
 impl ImageCache {
-    /// Opens the cache in the folder `dir`, which is created if necessary. The second value describes what was wrong
-    /// with the cache if it had to be set aside; the first is `None` if there can't be any cache. `guard` is dropped
-    /// when the cache's thread ends.
+    /// Opens the cache in the folder `dir`, which is created if necessary. Returns the cache, or `None` if none can be
+    /// used, and a description of what was wrong, if anything. `guard` is dropped when the cache's thread ends.
     pub(crate) fn open(dir: &Path, guard: impl Send + 'static) -> (Option<Self>, Option<String>) {
         Self::open_with_timeout(dir, guard, WAIT_MAX)
     }
@@ -130,8 +129,8 @@ impl ImageCache {
         Self { orders, thread: Mutex::new(Some(thread)), wait_max, cached_end_offset: AtomicI64::new(-1) }
     }
 
-    /// The cached image, if it ends at or before `latest` (exclusive end) and belongs to the log: `mark_of` returns the
-    /// mark of the log's batch that ends at a position.
+    /// The cached image, if it ends at or before `latest` (exclusive end) and belongs to this log. To check the latter,
+    /// `mark_of` must return the mark of the log's batch that ends at a position.
     ///
     /// # Errors
     /// What was wrong. The cache is then empty, or does not answer.
@@ -141,7 +140,7 @@ impl ImageCache {
         mark_of: impl Fn(Position) -> Option<BatchMark>,
     ) -> Result<Option<MetadataImage>, CacheError> {
         let (answer, answered) = mpsc::channel();
-        // An order that can't be sent drops its end of the answer's channel, so the wait below ends.
+        // If the command can't be sent, `answer` is dropped with it, so the wait below ends with an error.
         let _ = self.orders.send(CacheCommand::Load { latest, answer });
         let loaded = receive(&answered, self.wait_max)??;
         // An image of another log, for example after a directory was restored, can't be used, but it is not damaged
@@ -157,9 +156,9 @@ impl ImageCache {
     /// at its position.
     pub(crate) fn store(&self, image: MetadataImage, mark: BatchMark) {
         let end = image.position().end_offset.0;
-        let usable = self.cached_end_offset.swap(end, Ordering::Relaxed);
-        if usable >= 0 && (usable..usable.saturating_add(MIN_RECORDS_BETWEEN_STORES)).contains(&end) {
-            self.cached_end_offset.store(usable, Ordering::Relaxed);
+        let cached_end = self.cached_end_offset.swap(end, Ordering::Relaxed);
+        if cached_end >= 0 && (cached_end..cached_end.saturating_add(MIN_RECORDS_BETWEEN_STORES)).contains(&end) {
+            self.cached_end_offset.store(cached_end, Ordering::Relaxed);
             return;
         }
         // Without its thread there is no cache, so there is nothing to store.
@@ -192,8 +191,8 @@ fn catch_sled_panic<T>(call: impl FnOnce() -> Result<T, CacheError>) -> Result<T
     })
 }
 
-/// How many times, and at which interval, to retry a folder that is still in use, because sled releases its lock some
-/// time after it was dropped.
+/// How many times, and at which interval, to retry a folder that is still in use. sled releases its lock only some time
+/// after the database was dropped.
 const IN_USE_TRIES: u32 = 40;
 const IN_USE_WAIT: Duration = Duration::from_millis(50);
 

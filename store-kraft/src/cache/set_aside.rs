@@ -10,17 +10,17 @@ pub(super) fn set_aside(dir: &Path) -> Result<PathBuf, CacheError> {
     let failed = |error: io::Error| CacheError::new(format!("{} can't be set aside ({error})", dir.display()));
     let parent = dir.parent().unwrap_or(Path::new("."));
     let prefix = format!("{}.damaged-", dir.file_name().unwrap_or_default().to_string_lossy());
-    let mut before = Vec::new();
+    let mut earlier_numbers = Vec::new();
     for entry in fs::read_dir(parent).map_err(failed)? {
         let name = entry.map_err(failed)?.file_name();
         let number =
             name.to_str().and_then(|name| name.strip_prefix(&prefix)).and_then(|text| text.parse::<u64>().ok());
-        before.extend(number);
+        earlier_numbers.extend(number);
     }
-    let next = before.iter().max().map_or(1, |last| last + 1);
+    let next = earlier_numbers.iter().max().map_or(1, |last| last + 1);
     let target = parent.join(format!("{prefix}{next}"));
     fs::rename(dir, &target).map_err(failed)?;
-    for number in before {
+    for number in earlier_numbers {
         fs::remove_dir_all(parent.join(format!("{prefix}{number}"))).map_err(failed)?;
     }
     Ok(target)

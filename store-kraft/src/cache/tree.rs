@@ -14,8 +14,8 @@ use crate::codec::{self, ByteBlob, ValueKind};
 
 /// The key that describes the values. It is written last: without it there is no image.
 const HEADER_KEY: &[u8] = b"present";
-/// The maximum size of the records in a value, except for a single larger record, because sled stores values from about
-/// 128 KiB on separately.
+/// The maximum size of the records in a value, unless a single record is larger. It is well below 128 KiB, from which
+/// sled stores a value separately.
 const VALUE_BYTES: usize = 64 * 1024;
 /// The memory that sled uses for caching pages.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
@@ -23,6 +23,7 @@ const SLED_CACHE_BYTES: u64 = 32 << 20;
 /// Describes the stored values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct CacheHeader {
+    /// The number of values. Their keys count from 0.
     values: u32,
     end_offset: i64,
     epoch: i32,
@@ -79,17 +80,17 @@ impl CacheDatabase {
 
     /// Stores an image in an empty database.
     pub(super) fn store(&self, image: &MetadataImage, mark: BatchMark) -> Result<(), CacheError> {
-        let mut values = 0u32;
+        let mut value_count = 0u32;
         let mut value = CacheValue { frames: Vec::new() };
         let mut bytes = 0;
-        let mut put = |value: &mut CacheValue| {
+        let mut write_value = |value: &mut CacheValue| {
             if value.frames.is_empty() {
                 return Ok(());
             }
             self.database
-                .insert(values.to_be_bytes(), encode_with_checksum(ValueKind::CacheValue, value)?)
+                .insert(value_count.to_be_bytes(), encode_with_checksum(ValueKind::CacheValue, value)?)
                 .map_err(CacheError::new)?;
-            values += 1;
+            value_count += 1;
             value.frames.clear();
             Ok::<_, CacheError>(())
         };
@@ -100,21 +101,22 @@ impl CacheDatabase {
             let mut frame = Vec::new();
             record.encode(&mut frame).map_err(CacheError::new)?;
             if bytes + frame.len() > VALUE_BYTES {
-                put(&mut value)?;
+                write_value(&mut value)?;
                 bytes = 0;
             }
             bytes += frame.len();
             value.frames.push(ByteBlob(frame.into()));
         }
-        put(&mut value)?;
+        write_value(&mut value)?;
 
         let position = image.position();
+        let (time, batch_crc) = mark;
         let header = CacheHeader {
-            values,
+            values: value_count,
             end_offset: position.end_offset.0,
             epoch: position.epoch.0,
-            time_ms: mark.0.0,
-            batch_crc: mark.1,
+            time_ms: time.0,
+            batch_crc,
         };
         self.database.flush().map_err(CacheError::new)?;
         self.database

@@ -30,9 +30,10 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct OwnAnnouncement {
     fixed: ControllerAnnouncement,
+    /// Whether this controller reaches ZooKeeper; `None` until that is known.
     reachable: Arc<watch::Sender<Option<bool>>>,
-    /// What brokers have received from the active controller, as reported by itself: this controller, or the last one
-    /// that sent an announcement.
+    /// How far each broker has accepted the requests of the active controller. This controller sets it while it is
+    /// active, and otherwise copies it from the leader's announcements.
     taken: Arc<Mutex<Option<PropagationProgress>>>,
 }
 
@@ -88,8 +89,8 @@ impl AnnouncementSource {
         PeerAnnouncement::new(&self.announcement.now(), position, hold, taken)
     }
 
-    /// Keeps as much of the log as the leader does. If this member becomes the leader, it can then continue where
-    /// ZooKeeper is.
+    /// If `from` is the leader, adopts its hold on the log and its brokers' progress. If this member becomes the
+    /// leader, it can then continue where ZooKeeper and the brokers are.
     pub(crate) fn follow_leader_hold(&self, from: NodeId, announced: &PeerAnnouncement) {
         let leads = self.leadership.borrow().leader == Some(from);
         if !leads {
@@ -109,13 +110,13 @@ impl AnnouncementSource {
 pub(crate) async fn announce(dialer: Arc<PeerDialer>, announcing: Arc<AnnouncementSource>) {
     let mut every = tokio::time::interval(ANNOUNCE_INTERVAL);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut asked = JoinSet::new();
+    let mut calls = JoinSet::new();
     loop {
         every.tick().await;
-        asked.abort_all();
-        while asked.join_next().await.is_some() {}
+        calls.abort_all();
+        while calls.join_next().await.is_some() {}
         for (id, member) in dialer.roster().members() {
-            asked.spawn(send_announcements(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
+            calls.spawn(send_announcements(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
         }
     }
 }
@@ -138,7 +139,7 @@ async fn send_announcements(
     }
 }
 
-/// The announcements of all voters, for the port. The voters are those of Raft's own membership.
+/// The [`ControllerWatch`] of a quorum: reports the announcements of all voters in Raft's membership.
 pub(crate) struct QuorumControllers {
     pub(crate) own: NodeId,
     pub(crate) announcement: OwnAnnouncement,
@@ -151,13 +152,13 @@ pub(crate) struct QuorumControllers {
 
 impl QuorumControllers {
     fn now(&self) -> BTreeMap<NodeId, Option<ControllerAnnouncement>> {
-        let mut news = self.roster.as_ref().map(|roster| roster.describe_members()).unwrap_or_default();
+        let mut peer_statuses = self.roster.as_ref().map(|roster| roster.describe_members()).unwrap_or_default();
         let voters = self.members.borrow().voters.clone();
         let mut announced = |id| {
             if id == self.own {
                 return Some(self.announcement.now());
             }
-            news.remove(&id).flatten()?.announced?.announcement()
+            peer_statuses.remove(&id).flatten()?.announced?.announcement()
         };
         voters.into_iter().map(|id| (id, announced(id))).collect()
     }
@@ -166,7 +167,7 @@ impl QuorumControllers {
 #[async_trait]
 impl ControllerWatch for QuorumControllers {
     async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
-        let mut news = self.roster.as_ref().map(|roster| roster.subscribe());
+        let mut roster_changes = self.roster.as_ref().map(|roster| roster.subscribe());
         let mut reachable = self.announcement.reachable.subscribe();
         loop {
             if let Some(stopped) = self.health.stopped() {
@@ -174,24 +175,24 @@ impl ControllerWatch for QuorumControllers {
             }
             self.members.mark_unchanged();
             reachable.mark_unchanged();
-            if let Some(news) = &mut news {
-                news.mark_unchanged();
+            if let Some(roster_changes) = &mut roster_changes {
+                roster_changes.mark_unchanged();
             }
-            let now = self.now();
-            if !now.is_empty() && self.last_reported.as_ref() != Some(&now) {
-                self.last_reported = Some(now.clone());
-                return Ok(now);
+            let announcements = self.now();
+            if !announcements.is_empty() && self.last_reported.as_ref() != Some(&announcements) {
+                self.last_reported = Some(announcements.clone());
+                return Ok(announcements);
             }
-            let heard = async {
-                match &mut news {
-                    Some(news) => news.changed().await.is_ok(),
+            let roster_changed = async {
+                match &mut roster_changes {
+                    Some(roster_changes) => roster_changes.changed().await.is_ok(),
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
                 _ = self.members.changed() => {}
                 _ = reachable.changed() => {}
-                _ = heard => {}
+                _ = roster_changed => {}
                 _ = self.health.wait() => {}
                 // Announcements expire after some time.
                 () = tokio::time::sleep(ANNOUNCE_INTERVAL) => {}

@@ -91,6 +91,7 @@ impl PeerDialer {
         Ok(link.introduction.directory_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes))))
     }
 
+    /// Notes the contact, keeps the connection for the next call, and returns the answer with the sender's incarnation.
     fn answered(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
         let incarnation = link.introduction.incarnation;
         self.roster.note_contact(target, incarnation);

@@ -25,9 +25,9 @@ fn checksum(length: &[u8], message: &[u8]) -> u32 {
 pub(super) async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &[u8]) -> io::Result<()> {
     let length = u32::try_from(message.len()).map_err(|_| invalid("the message is too long"))?.to_be_bytes();
     let mut header = [0; HEADER_LEN];
-    let (first, second) = header.split_at_mut(4);
-    first.copy_from_slice(&length);
-    second.copy_from_slice(&checksum(&length, message).to_be_bytes());
+    let (length_field, checksum_field) = header.split_at_mut(4);
+    length_field.copy_from_slice(&length);
+    checksum_field.copy_from_slice(&checksum(&length, message).to_be_bytes());
     stream.write_all(&header).await?;
     stream.write_all(message).await?;
     stream.flush().await

@@ -1,4 +1,4 @@
-//! Messages of another controller, as far as they get before openraft sees them.
+//! Fuzzer entry points that decode and check the messages of another controller, up to where openraft would get them.
 
 use metadata_core::id::NodeId;
 use serde::Serialize;
@@ -19,7 +19,7 @@ pub async fn read_peer_frames(mut stream: &[u8]) {
 /// Decodes a message of any kind, and checks it.
 ///
 /// # Panics
-/// It is read differently after it was written again.
+/// If a decoded message changes when it is encoded and decoded again.
 pub fn read_peer_message(message: &[u8]) {
     decode::<HandshakeRequest>(ValueKind::Hello, message);
     decode::<HandshakeResponse>(ValueKind::Welcome, message);

@@ -21,7 +21,8 @@ struct PartialSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// Stores a chunk, and returns the snapshot with the last one. A first chunk replaces the previous transfer.
+    /// Stores a chunk. Returns the complete snapshot if this was its last chunk. A first chunk replaces any previous
+    /// transfer.
     ///
     /// # Errors
     /// The chunk does not continue the transfer, or can't be written. The leader then begins again.

@@ -81,14 +81,14 @@ impl PeerLink {
         frame::write(&mut stream, &hello).await.map_err(broken)?;
         let welcome = frame::read(&mut stream, HELLO_BYTES_MAX).await.map_err(broken)?;
         let welcome = welcome.ok_or_else(|| broken(io::ErrorKind::UnexpectedEof.into()))?;
-        let nonsense =
+        let invalid_response =
             |error: CodecError| PeerError::InvalidResponse { address: address.clone(), reason: error.to_string() };
-        let found = match codec::decode(ValueKind::Welcome, &welcome).map_err(nonsense)? {
-            HandshakeResponse::Accepted(found) => found,
+        let responder = match codec::decode(ValueKind::Welcome, &welcome).map_err(invalid_response)? {
+            HandshakeResponse::Accepted(responder) => responder,
             HandshakeResponse::Refused(reason) => return Err(PeerError::Refused { address, reason }),
         };
-        match roster.check_responder(target, &found).await {
-            Ok(()) => Ok(Self { stream, address, introduction: found }),
+        match roster.check_responder(target, &responder).await {
+            Ok(()) => Ok(Self { stream, address, introduction: responder }),
             Err(refusal) => Err(PeerError::RefusedLocally { address, refusal }),
         }
     }

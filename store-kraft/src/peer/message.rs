@@ -56,7 +56,7 @@ pub(crate) struct PeerIntroduction {
     pub(crate) incarnation: u64,
     /// The id of the log that it is a member of.
     pub(crate) log_id: Option<[u8; 16]>,
-    /// The voters with which it forms a new log, as long as the log has no id.
+    /// The voters with which it is forming a new log; `None` once the log has an id, or while it waits to be added.
     pub(crate) forming: Option<BTreeSet<i32>>,
 }
 
@@ -170,7 +170,7 @@ impl StoredSnapshotMeta {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerAnnouncement {
     migration_enabled: bool,
-    /// Both inclusive.
+    /// The lowest and the highest supported level, both inclusive.
     metadata_versions: (i16, i16),
     zookeeper_fingerprint: Option<[u8; 32]>,
     zookeeper_reachable: Option<bool>,
@@ -179,7 +179,7 @@ pub(crate) struct PeerAnnouncement {
     end_offset: i64,
     /// Only set by the leader: the offset (inclusive) from which the log is kept for the store that lags behind.
     pub(crate) hold: Option<i64>,
-    /// Only set by the leader.
+    /// Only set by the leader: how far each broker has accepted its requests.
     taken: Option<StoredPropagationProgress>,
 }
 
@@ -221,7 +221,7 @@ impl PeerAnnouncement {
         Some(PropagationProgress { zk_epoch: ZkControllerEpoch(*zk_epoch), brokers: brokers.collect() })
     }
 
-    /// `None` if the versions do not exist.
+    /// What the controller announces for the migration; `None` if its range of metadata versions is not valid.
     pub(crate) fn announcement(&self) -> Option<ControllerAnnouncement> {
         let (lowest, highest) = self.metadata_versions;
         Some(ControllerAnnouncement {
@@ -233,8 +233,8 @@ impl PeerAnnouncement {
         })
     }
 
-    /// The announcement without what may have changed in the meantime: that a controller reaches ZooKeeper is only
-    /// valid while it keeps reporting it.
+    /// The announcement without the fields that expire quickly. That a controller reaches ZooKeeper counts only as long
+    /// as it keeps reporting it.
     pub(crate) fn without_transient_fields(&self) -> Self {
         Self { zookeeper_reachable: None, ..self.clone() }
     }
@@ -257,7 +257,7 @@ impl PeerRequest {
     }
 }
 
-/// The openraft request that was sent.
+/// Rebuilds openraft's request from the fields of [`PeerRequest::Append`].
 pub(crate) fn append_request(
     vote: StoredVote,
     prev: Option<StoredLogId>,

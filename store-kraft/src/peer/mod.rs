@@ -9,8 +9,8 @@
 //! - [`message`]: the messages. `frame`: their envelope. `security`: the transport.
 //! - [`roster`]: the controllers that this one communicates with. A controller is identified by its data directory:
 //!   with a new one it has forgotten how it voted, and may only vote again after it was removed and added.
-//! - `link`, [`dialer`]: outgoing connections. [`network`]: the same for openraft. [`server`]: incoming connections.
-//!   [`incoming_snapshot`]: a snapshot that arrives in chunks.
+//! - `link`, [`dialer`]: outgoing connections. [`network`]: openraft's interface to them.
+//! - [`server`]: incoming connections. [`incoming_snapshot`]: a snapshot that arrives in chunks.
 //! - [`announcer`]: flags and versions, sent to all others every second; an announcement expires after fifteen seconds.
 //!
 //! No message is trusted: sizes are checked before anything is read, and a controller that is not a member, belongs to

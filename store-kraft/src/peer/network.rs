@@ -23,7 +23,8 @@ use crate::quorum::types::{MemberAddress, RaftNodeId, RaftTypes, RaftVote, node_
 /// How long an exchange may take. openraft waits for each without a limit.
 const EXCHANGE_MAX: Duration = Duration::from_secs(3);
 
-/// The same for a chunk of a snapshot. The last one is only answered once the whole snapshot is verified and loaded.
+/// How long the exchange of a snapshot's chunk may take. It is longer, because the last chunk is only answered once the
+/// whole snapshot is verified and loaded.
 const CHUNK_EXCHANGE_MAX: Duration = Duration::from_secs(60);
 
 /// The size of the chunks in which snapshots are sent.
@@ -158,7 +159,8 @@ impl RaftNetworkV2<RaftTypes> for PeerClient {
         _: RPCOption,
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
         tokio::select! {
-            // With a pause before the next attempt, because that begins with the first byte again.
+            // Every failure is reported as unreachable, so that openraft pauses before it sends the whole snapshot
+            // again.
             sent = self.send_snapshot(vote, snapshot) => sent.map(SnapshotResponse::new).map_err(|error| Unreachable::new(&error).into()),
             closed = cancel => Err(closed.into()),
         }

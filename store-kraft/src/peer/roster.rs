@@ -22,8 +22,8 @@ use crate::sealed_file;
 /// not its successor.
 const ALIVE_FOR: Duration = Duration::from_secs(3);
 
-/// How long an announcement is valid: longer than elections take, even with split votes. But if a leader dies during
-/// the copy, its successor must not have to wait long for its announcement to expire.
+/// How long an announcement is valid. It must be longer than elections take, even with split votes. It must not be much
+/// longer, because if a leader dies during the copy, its successor waits for the dead leader's announcement to expire.
 pub(super) const ANNOUNCEMENT_VALID_FOR: Duration = Duration::from_secs(15);
 
 /// This process's identity.
@@ -67,7 +67,8 @@ struct RosterState {
     invited: BTreeSet<NodeId>,
     /// The directory with which each controller was first seen, if the membership does not contain it.
     first_directories: BTreeMap<NodeId, DirectoryId>,
-    /// Those in `first_directories` that could not be saved yet. Until they are, they are treated as new each time.
+    /// The controllers whose entry in `first_directories` could not be saved yet. Saving is tried again at each
+    /// handshake.
     unsaved: BTreeSet<NodeId>,
     contacts: BTreeMap<NodeId, PeerContact>,
     /// The number of open connections that each process made to this one.
@@ -129,18 +130,18 @@ impl PeerRoster {
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// Sets the members of the quorum, or the configured ones as long as there is no quorum, and the log's id once it
-    /// is committed, because an id that a leader only wrote to its own log may never be. If this controller is not a
-    /// member and the log has no id yet, it waits to be added.
+    /// Sets the members of the quorum, or the configured ones as long as there is no quorum. Pass `log_id` only once it
+    /// is committed, because an id that a leader has only written to its own log may still be lost. If this controller
+    /// is not a member and the log has no id yet, it waits to be added.
     pub(crate) fn set_members(&self, members: &BTreeMap<NodeId, MemberAddress>, log_id: Option<DirectoryId>) {
         {
             let mut state = self.state();
             let ids: BTreeSet<NodeId> = members.keys().copied().collect();
             state.log_id = log_id;
-            let within = ids.contains(&self.own.node_id);
+            let is_member = ids.contains(&self.own.node_id);
             state.forming = match log_id {
                 Some(_) => None,
-                None if within => Some(ids),
+                None if is_member => Some(ids),
                 None => Some(BTreeSet::new()),
             };
             let others = members.iter().filter(|(id, _)| **id != self.own.node_id);
@@ -233,7 +234,8 @@ impl PeerRoster {
         Ok(())
     }
 
-    /// Returns whether the controller must still be stored as seen.
+    /// Checks another controller's introduction, and records the contact. `is_caller` is whether it made the
+    /// connection. Returns whether its directory id has yet to be saved.
     fn check_identity(&self, other: &PeerIntroduction, is_caller: bool, now: Instant) -> Result<bool, PeerRefusal> {
         let own = &self.own;
         let id = NodeId(other.node_id);
@@ -283,9 +285,9 @@ impl PeerRoster {
             return Err(PeerRefusal::Directory { id, known, found });
         }
 
-        if is_caller && let Some(heard) = state.contacts.get(&id) {
-            let open = state.connections.get(&(id, heard.incarnation)).is_some_and(|count| *count > 0);
-            if heard.incarnation != other.incarnation && open && now.duration_since(heard.at) < ALIVE_FOR {
+        if is_caller && let Some(contact) = state.contacts.get(&id) {
+            let is_connected = state.connections.get(&(id, contact.incarnation)).is_some_and(|count| *count > 0);
+            if contact.incarnation != other.incarnation && is_connected && now.duration_since(contact.at) < ALIVE_FOR {
                 return Err(PeerRefusal::DuplicateId(id));
             }
         }
@@ -300,6 +302,7 @@ impl PeerRoster {
         }
     }
 
+    /// Writes `first_directories` to its file. If that fails, `new` is marked as unsaved.
     async fn save_directories(&self, new: NodeId) -> Result<(), PeerRefusal> {
         let _writing = self.writing.lock().await;
         let first_directories: BTreeMap<i32, [u8; 16]> = {
@@ -327,21 +330,21 @@ impl PeerRoster {
 
     fn update_contact(&self, state: &mut RosterState, id: NodeId, incarnation: u64, now: Instant) {
         match state.contacts.get_mut(&id) {
-            Some(heard) if heard.incarnation == incarnation => heard.at = now,
+            Some(contact) if contact.incarnation == incarnation => contact.at = now,
             _ => {
                 state.contacts.insert(id, PeerContact { incarnation, at: now, announced: None });
             }
         }
     }
 
-    /// Records that a controller sent something. Returns whether this process currently owns the id. For example, a
-    /// process that was suspended while another one took over its id, on a copy of its directory, is ignored when it
-    /// wakes up.
+    /// Records that a controller sent something. Returns false, and records nothing, if another process with this id
+    /// has been in contact within [`ALIVE_FOR`]. For example, a process that was suspended while another one took over
+    /// its id, on a copy of its directory, is ignored when it wakes up.
     pub(super) fn note_contact(&self, id: NodeId, incarnation: u64) -> bool {
         let mut state = self.state();
         let now = Instant::now();
-        let other = state.contacts.get(&id).filter(|heard| heard.incarnation != incarnation);
-        if other.is_some_and(|heard| now.duration_since(heard.at) < ALIVE_FOR) {
+        let other = state.contacts.get(&id).filter(|contact| contact.incarnation != incarnation);
+        if other.is_some_and(|contact| now.duration_since(contact.at) < ALIVE_FOR) {
             return false;
         }
         self.update_contact(&mut state, id, incarnation, now);
@@ -353,8 +356,8 @@ impl PeerRoster {
         if !self.note_contact(id, incarnation) {
             return;
         }
-        if let Some(heard) = self.state().contacts.get_mut(&id) {
-            heard.announced = Some((announced, Instant::now()));
+        if let Some(contact) = self.state().contacts.get_mut(&id) {
+            contact.announced = Some((announced, Instant::now()));
         }
         self.publish();
     }
@@ -367,30 +370,31 @@ impl PeerRoster {
 
     /// The number of connections that `id` has open to this controller.
     pub(super) fn count_connections(&self, id: NodeId) -> usize {
-        self.state().connections.iter().filter(|((of, _), _)| *of == id).map(|(_, count)| count).sum()
+        self.state().connections.iter().filter(|((peer, _), _)| *peer == id).map(|(_, count)| count).sum()
     }
 
     /// How long ago the last message came from this controller; `None` if there never was one.
     pub(crate) fn silence_of(&self, id: NodeId) -> Option<Duration> {
-        self.state().contacts.get(&id).map(|heard| heard.at.elapsed())
+        self.state().contacts.get(&id).map(|contact| contact.at.elapsed())
     }
 
     /// What is known about each other member now.
     pub(crate) fn describe_members(&self) -> BTreeMap<NodeId, Option<PeerStatus>> {
         let state = self.state();
         let now = Instant::now();
-        let news = |id| {
-            let heard = state.contacts.get(id)?;
-            let announced = heard.announced.as_ref().filter(|(_, at)| now.duration_since(*at) < ANNOUNCEMENT_VALID_FOR);
+        let status_of = |id| {
+            let contact = state.contacts.get(id)?;
+            let announced =
+                contact.announced.as_ref().filter(|(_, at)| now.duration_since(*at) < ANNOUNCEMENT_VALID_FOR);
             Some(PeerStatus {
-                silent: now.duration_since(heard.at),
+                silent: now.duration_since(contact.at),
                 announced: announced.map(|(announced, at)| match now.duration_since(*at) < ALIVE_FOR {
                     true => announced.clone(),
                     false => announced.without_transient_fields(),
                 }),
             })
         };
-        state.members.keys().map(|id| (*id, news(id))).collect()
+        state.members.keys().map(|id| (*id, status_of(id))).collect()
     }
 }
 

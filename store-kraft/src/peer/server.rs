@@ -58,7 +58,7 @@ pub(crate) struct PeerServer {
 
 /// Accepts connections until it is dropped, which ends all of them.
 pub(crate) async fn serve(listener: TcpListener, server: Arc<PeerServer>) {
-    let strangers = ConnectionSlots::new(PENDING_HANDSHAKES_MAX, PENDING_HANDSHAKES_MAX);
+    let handshake_slots = ConnectionSlots::new(PENDING_HANDSHAKES_MAX, PENDING_HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -73,8 +73,8 @@ pub(crate) async fn serve(listener: TcpListener, server: Arc<PeerServer>) {
                 continue;
             }
         };
-        // No slot is protected, so there is always one.
-        let Ok((slot, displaced)) = strangers.take(from.ip()) else { continue };
+        // This never fails, because no slot is protected: if all are taken, another connection is displaced.
+        let Ok((slot, displaced)) = handshake_slots.take(from.ip()) else { continue };
         let server = Arc::clone(&server);
         connections.spawn(async move {
             let greeted = tokio::select! {
@@ -130,20 +130,21 @@ async fn greet(tcp: TcpStream, server: &PeerServer) -> Result<(BoxedStream, Peer
     let hello = hello.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
     let hello: HandshakeRequest = codec::decode(ValueKind::Hello, &hello)?;
     let id = NodeId(hello.from.node_id);
-    // The certificate comes first, because the other refusals reveal the cluster's id, and the roster stores directories.
-    let mut judged = match credential.check_holder(id, server.dialer.address_of(id).as_deref()) {
+    // The certificate is checked first, because the other refusals reveal the cluster's id, and because the roster
+    // stores the caller's directory id on disk.
+    let mut admission = match credential.check_holder(id, server.dialer.address_of(id).as_deref()) {
         Ok(()) => server.roster.check_caller(&hello).await,
         refused => refused,
     };
-    if judged.is_ok() && server.roster.count_connections(id) >= CONNECTIONS_MAX {
-        judged = Err(PeerRefusal::TooMany(id));
+    if admission.is_ok() && server.roster.count_connections(id) >= CONNECTIONS_MAX {
+        admission = Err(PeerRefusal::TooMany(id));
     }
-    let welcome = match &judged {
+    let welcome = match &admission {
         Ok(()) => HandshakeResponse::Accepted(server.roster.introduction()),
         Err(refusal) => HandshakeResponse::Refused(refusal.to_string()),
     };
     frame::write(&mut stream, &codec::encode(ValueKind::Welcome, &welcome)?).await?;
-    judged?;
+    admission?;
     Ok((stream, hello.from))
 }
 
@@ -199,6 +200,7 @@ impl PeerServer {
             PeerRequest::Transfer { vote, to, last } => {
                 check.check_leader(vote, last)?;
                 let request = TransferLeaderRequest::new(vote.into(), to, last.map(Into::into));
+                // The outer error is from a Raft that has stopped, the inner one from a transfer that it refuses.
                 let accepted = self.raft.handle_transfer_leader(request).await;
                 respond(accepted.map(|accepted| respond(accepted.map(|()| PeerResponse::Done))))
             }

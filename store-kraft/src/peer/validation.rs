@@ -64,6 +64,8 @@ impl RequestCheck {
         check_log_id(last.map(Into::into), &vote.into())
     }
 
+    /// Checks that the vote has a plausible term and is the sender's own. A leader's vote is committed, a candidate's
+    /// is not.
     fn check_vote(self, vote: &RaftVote, is_from_leader: bool) -> Result<(), ImplausibleMessage> {
         check_term(self.own_term, vote.leader_id.term)?;
         let is_senders = vote.leader_id.voted_for == raft_id(self.sender) && vote.committed == is_from_leader;
@@ -106,7 +108,8 @@ fn check_term(own: u64, found: u64) -> Result<(), ImplausibleMessage> {
     Ok(())
 }
 
-/// openraft adds one to an index without a check, so the highest ones are refused too.
+/// Checks that a log id is not from a later term than the sender's vote. The highest indexes are refused too, because
+/// openraft adds one to an index without checking for overflow.
 fn check_log_id(id: Option<LogId>, vote: &RaftVote) -> Result<(), ImplausibleMessage> {
     let is_possible = term_of(id) <= vote.leader_id.term && id.is_none_or(|id| i64::try_from(id.index).is_ok());
     if !is_possible {

@@ -5,8 +5,8 @@
 //!
 //! - a batch that was decided under another epoch than its entry's term, or before the term's LeaderStart;
 //! - a batch with an expected offset that is not the log's end;
-//! - what [`AppendRequest::check`] refuses, records that the image can't accept, or a transaction that is not open or has the
-//!   wrong number of batches.
+//! - a batch that [`AppendRequest::check`] refuses, or with records that the image can't accept;
+//! - a batch of a transaction that is not open, or an End with the wrong number of batches.
 //!
 //! The batches of a transaction stay in Raft's log until its End. Then either all of them are streamed from Raft's log
 //! into the Kafka log and become visible at once, or none ever does. The next Begin, or the first entry of a new term,
@@ -254,6 +254,8 @@ impl StateMachine {
         self.image().position().epoch == epoch_of(term)
     }
 
+    /// Applies the batch at index `number` of the entry `log_id`. The inner error is a refusal, which every member
+    /// arrives at alike. The outer error stops this member.
     fn apply_batch(
         &mut self,
         log_id: LogId,
@@ -304,6 +306,8 @@ impl StateMachine {
         Ok(position)
     }
 
+    /// Writes the open transaction to the Kafka log, or discards all of it. `said` is the number of batches that its
+    /// End states.
     fn end_transaction(
         &mut self,
         log_id: LogId,
@@ -375,7 +379,7 @@ impl StateMachine {
         bytes
     }
 
-    /// Appends a placed batch to the log if the image accepts its records.
+    /// Appends a batch that has its offset and epoch to the log, if the image accepts its records.
     fn write(
         &mut self,
         bytes: &[u8],

@@ -41,8 +41,8 @@ impl ElectionHistory {
     }
 }
 
-/// Delays this voter's next candidacy. `election_timeout` is its normal election timeout. It differs between voters, and so do
-/// its multiples.
+/// Delays this voter's next candidacy after elections without a winner. Runs until Raft stops. `election_timeout` is
+/// the voter's normal election timeout, which differs between voters, so the delays differ too.
 pub(crate) async fn back_off(raft: Raft, election_timeout: Duration) {
     let mut metrics = raft.metrics();
     let mut elections = ElectionHistory::default();

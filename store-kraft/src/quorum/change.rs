@@ -53,8 +53,9 @@ impl MemberChanges {
         self.change_lock.try_lock().is_err()
     }
 
-    /// Waits for earlier changes, then makes the change that `plan` returns, if any. It has two steps, and the second must follow
-    /// the first even if the caller stops waiting.
+    /// Waits for earlier changes, then makes the change that `plan` returns, if any. It runs in a task of its own,
+    /// because a change of the voters has two steps (joint consensus), and the second must follow the first even if the
+    /// caller stops waiting.
     pub(crate) fn spawn_change(
         &self,
         plan: impl FnOnce(&RaftMembership) -> Option<MembershipChange> + Send + 'static,
@@ -109,7 +110,8 @@ impl MembershipChanger<'_> {
         let own_address = self.own_address.clone();
         let address = address.to_owned();
         self.change(move |members| {
-            // The address of a quorum of one was never needed until now.
+            // A quorum of one may have been formed without an address. Record this controller's now, so that the new
+            // member can reach it.
             let here = members.all.get(&own).filter(|here| here.address.is_empty())?;
             let here = MemberAddress { address: own_address, ..here.clone() };
             Some(ChangeMembers::SetNodes(BTreeMap::from([(raft_id(own), here)])))
@@ -128,7 +130,8 @@ impl MembershipChanger<'_> {
         self.change(move |_| Some(ChangeMembers::AddVoterIds([raft_id(id)].into()))).await
     }
 
-    /// Learns the controller's directory before the quorum depends on it.
+    /// Checks that the new controller can be reached, and returns the id of its data directory, before the quorum
+    /// depends on it.
     async fn probe_new_member(
         &self,
         dialer: &PeerDialer,
@@ -153,7 +156,7 @@ impl MembershipChanger<'_> {
         }
     }
 
-    /// Waits until it has all of the log except the newest entries.
+    /// Waits until member `id` has all entries that the log had when this was called.
     async fn wait_until_caught_up(&self, id: NodeId) -> Result<()> {
         let raft = raft_id(id);
         let mut metrics = self.raft.metrics();
@@ -239,7 +242,7 @@ impl MembershipChanger<'_> {
     ) -> Result<()> {
         match timeout(DECIDED_WITHIN, self.changes.spawn_change(|membership| plan(&membership.into()))).await {
             Ok(Ok(Ok(()))) => Ok(()),
-            // The task that failed knows the reason.
+            // Raft has stopped. The task that failed records a more precise reason, so wait a moment for that.
             Ok(Ok(Err(RaftError::Fatal(fatal)))) => match timeout(STOPPED_WITHIN, self.health.wait()).await {
                 Ok(stopped) => Err(stopped.error(WriteOutcome::Unknown)),
                 Err(_) => Err(Error::unknown(ErrorKind::Unavailable, fatal.to_string())),

@@ -29,7 +29,7 @@ pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) 
         enable_pre_vote: Some(true),
         // Without a pre-vote, a leader that was restarted would disturb the election of its successor.
         enable_leader_restore: Some(false),
-        // The leader keeps running if a follower's directory was restored from a backup.
+        // Keep the leader running if a follower's log has become shorter, as after a restore from a backup.
         allow_log_reversion: Some(true),
         // Entries that snapshots cover are purged explicitly: see `LeadershipTracker`.
         max_in_snapshot_log_to_keep: u64::MAX,
@@ -38,8 +38,8 @@ pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) 
     config.validate().map_err(unavailable)
 }
 
-/// The rank of `own` among the voters of the log, or else among the configured ones, from 0. A controller that waits
-/// to be added to an unknown quorum uses its id until it is restarted.
+/// The rank of `own`, from 0, among the voters of the log, or else among the configured ones. A controller that is in
+/// neither, because it waits to be added, uses its id as its rank until it is restarted.
 fn voter_rank(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions>) -> u64 {
     let configured: BTreeSet<NodeId> = peers.into_iter().flat_map(|peers| peers.voters.keys().copied()).collect();
     match [voters, &configured].into_iter().find(|voters| voters.contains(&own)) {

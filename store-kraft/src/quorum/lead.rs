@@ -70,7 +70,7 @@ struct ObservedRaftState {
     members: QuorumMembers,
     /// Whether the membership comes from applied entries.
     members_applied: bool,
-    /// Whether a change was interrupted halfway, because its leader or its caller is gone.
+    /// Whether a change of the voters was interrupted in joint consensus, because its leader or its caller is gone.
     half_done: bool,
     snapshot: Option<LogId>,
 }
@@ -85,7 +85,8 @@ impl LeadershipTracker {
         let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
         let mut resigned_in = None;
 
-        // Without updates from Raft, for example while its disk hangs, the last confirmation or message must still age.
+        // Wake up regularly even without updates from Raft, for example while its disk hangs, to notice that the last
+        // confirmation or message has become too old.
         let mut ageing = tokio::time::interval(self.unconfirmed_max / 8);
         ageing.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -215,8 +216,8 @@ impl LeadershipTracker {
         }
     }
 
-    /// What a new leader has to change in the membership: a log without an id gets one, and an interrupted change of
-    /// the voters is completed. If this fails, the next leader tries again.
+    /// Starts the change of the membership that a new leader has to make, if any: a log without an id gets one, and an
+    /// interrupted change of the voters is completed. If this fails, the next leader tries again.
     fn spawn_due_member_change(&self, seen: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
         let known = MemberKnowledge { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
         let due = seen.half_done || known.fill_in_missing_ids(&seen.members).is_some();
@@ -243,6 +244,7 @@ impl LeadershipTracker {
         });
     }
 
+    /// Publishes the leader and the epoch, and whether this member is the active leader, which may append.
     fn publish(
         &self,
         seen: &ObservedRaftState,
@@ -251,8 +253,9 @@ impl LeadershipTracker {
         resigns: bool,
     ) {
         let epoch = epoch_of(seen.term);
-        // openraft's leader continues until it hears of another one. If it is cut off from the others, it must not act
-        // for ever.
+        // openraft's leader continues until it hears of another one, but must not stay active for ever if it is cut off
+        // from the others. `confirmed` is how long ago a majority last confirmed it or, if that is more recent, elected
+        // it.
         let confirmed = match (seen.members.voters.len(), leads_since) {
             (0 | 1, _) | (_, None) => Duration::ZERO,
             (_, Some(since)) => seen.confirmed.unwrap_or(Duration::MAX).min(since.elapsed()),
@@ -264,8 +267,8 @@ impl LeadershipTracker {
         let named = seen.members.log_id().is_some() && seen.members_applied;
         let present = *self.leadership.borrow();
         let acts = present.active && present.epoch == epoch;
-        // No leader starts acting on a sealed log. The leader that seals it is already active and must complete its
-        // work.
+        // No leader becomes active on a sealed log. The leader that seals it is already active, and stays so to
+        // complete its work.
         let may_begin = named && !seen.members.sealed();
         let keeps_leadership = seen.leads && !alone && !resigns;
         let may_act = begun && (may_begin || acts);
@@ -286,7 +289,8 @@ impl LeadershipTracker {
         });
     }
 
-    /// A refused pre-vote changes nothing, so without a majority openraft would name the last leader for ever.
+    /// Whether another member that is the leader has sent nothing for `unconfirmed_max`. This must be checked here,
+    /// because without a majority every pre-vote is refused, and openraft would name the last leader for ever.
     fn is_silent(&self, leader: NodeId) -> bool {
         if leader == self.own {
             return false;
@@ -304,8 +308,9 @@ impl MemberKnowledge {
         }
     }
 
-    /// The members with the log's id and the directories with which they were seen, if that changes anything, because
-    /// all others must identify them by these.
+    /// The members with the log's id and their directory ids filled in, as far as this leader knows them; `None` if
+    /// that changes nothing. The ids go into the membership, so that all controllers identify each other by the same
+    /// ones.
     fn fill_in_missing_ids(&self, members: &QuorumMembers) -> Option<BTreeMap<RaftNodeId, MemberAddress>> {
         let log_id = Some(members.log_id().unwrap_or(self.directory_id));
         let named = members.all.iter().map(|(id, member)| {

@@ -85,7 +85,7 @@ pub(crate) struct MachineParts {
     pub(crate) layout: DirectoryLayout,
     pub(crate) limits: MachineLimits,
     pub(crate) view: watch::Sender<AppliedView>,
-    /// Is raised to the committed watermark.
+    /// The watermark that this member knows. The thread raises it to the committed one.
     pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
     pub(crate) recent: Arc<RecentImages>,
     pub(crate) health: LogHealth,
@@ -207,7 +207,8 @@ struct MachineWorker {
     health: LogHealth,
     durable: watch::Sender<Option<u64>>,
     failure: Arc<OnceLock<StopReason>>,
-    /// From this offset on (inclusive), all batches exist, and an image to replay them on.
+    /// The log can be replayed from this offset on (inclusive): all later batches exist, and so does an image to start
+    /// from.
     kept_from: Offset,
     /// How many bytes of Raft's log were applied since the sidecar was written.
     since_sidecar: u64,
@@ -242,7 +243,7 @@ impl MachineWorker {
                 }
                 MachineJob::SnapshotFailed(reason, answer) => {
                     tracing::error!(%reason, "a snapshot could not be written; the log goes on without it");
-                    // Try again after the same amount was written.
+                    // Try again once another `snapshot_after` bytes have been applied.
                     self.since_snapshot = 0;
                     self.snapshots_failed = (self.snapshots_failed.0 + 1, reason);
                     self.publish();
@@ -273,6 +274,7 @@ impl MachineWorker {
         }
     }
 
+    /// Passes on a success. After an error it stops the log, and makes the thread end.
     fn report<T>(&mut self, result: Result<T, ApplyError>) -> Result<T, MachineError> {
         result.map_err(|error| {
             let kind = match &error {
@@ -303,8 +305,9 @@ impl MachineWorker {
             }
             answers.push(answer);
         }
-        // Changes of the members are rare, and other code reads them from the file. The migration's state is saved too,
-        // because a controller that comes back without a leader applies nothing, and must know whether it has the copy.
+        // Save a change of the members at once, because it is rare, and other code reads the members from the sidecar.
+        // Save a new migration state too, because a controller that restarts without a leader applies nothing, and must
+        // still know whether its log has the copy.
         let has_advanced = self.state.image().zk_migration_state() != migration_state;
         if members_changed || has_advanced || self.since_sidecar >= self.limits.sidecar_every {
             self.save()?;
@@ -313,7 +316,7 @@ impl MachineWorker {
         Ok(answers)
     }
 
-    /// Writes a new leader to Kafka's files.
+    /// Records a new leader in Kafka's files `quorum-state` and `leader-epoch-checkpoint`.
     fn write_quorum_state(&self) -> Result<(), ApplyError> {
         let Some(started) = self.state.started() else { return Ok(()) };
         let voters: Vec<NodeId> = self.state.membership().membership().voter_ids().map(node_id).collect();
@@ -358,8 +361,8 @@ impl MachineWorker {
         Ok(())
     }
 
-    /// Keeps the log for a store that lags behind. The first hold is saved at once, later ones with the next sidecar,
-    /// because an older hold keeps more.
+    /// Keeps the log from `offset` on, for a store that lags behind. The first hold is saved at once. Later ones can
+    /// wait for the next sidecar, because after a crash an older hold only keeps more of the log.
     fn hold(&mut self, offset: Offset) -> Result<(), ApplyError> {
         self.recent.forget_before(offset);
         let first = self.state.hold.replace(offset).is_none();
@@ -421,7 +424,8 @@ impl MachineWorker {
         let epochs = log.epochs().as_slice().to_vec();
         let began = log.epoch_start_times().clone();
         let extent = LogExtent { epochs, end_offset: log.end(), epoch_start_times: began };
-        // Before the view, which makes a new leader active, so that its first claim compares ZooKeeper with it.
+        // The watermark is published before the view, because the view makes a new leader active, and that leader's
+        // first claim must compare ZooKeeper with the committed watermark.
         if let Some(committed) = self.state.watermark {
             self.watermark.send_if_modified(|known| committed.raise(known));
         }
@@ -460,6 +464,7 @@ fn find_retained_start(layout: &DirectoryLayout, start: Offset) -> DiskResult<Of
     Ok(snapshots.into_iter().map(|id| id.end_offset).find(|end| *end >= start).unwrap_or(Offset(i64::MAX)))
 }
 
+/// The approximate size of an entry: that of its batches, or a small constant for any other kind.
 fn entry_bytes(entry: &RaftEntry) -> u64 {
     use super::proposal::RaftProposal;
     match &entry.payload {

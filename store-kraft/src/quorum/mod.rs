@@ -9,8 +9,8 @@
 //! - [`types`]: openraft's type parameters. [`proposal`]: the content of entries, and the answers of `apply`.
 //! - [`propose`]: groups appends into entries.
 //! - [`apply`]: the state machine itself. [`machine`]: the thread that owns it. [`storage`]: openraft's interface to it.
-//! - [`lead`]: follows elections and starts each epoch. [`lease`]: whether the leader may propose. [`view`]: the state that readers see; [`recent`]: slightly
-//!   older images.
+//! - [`lead`]: follows elections and starts each epoch. [`lease`]: whether the leader may propose.
+//! - [`view`]: the state that readers see. [`recent`]: slightly older images.
 //! - [`members`]: the quorum's members; [`change`]: adds and removes voters; [`status`]: the state of the quorum.
 //!   Communication with other members is in [`crate::peer`].
 

@@ -38,7 +38,7 @@ pub(crate) enum RaftProposal {
     Watermark(StoredWatermark),
 }
 
-/// For openraft's log lines, so without any record.
+/// A summary for openraft's log lines. It shows no records.
 impl fmt::Display for RaftProposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -154,7 +154,9 @@ impl AppendQueue {
 impl AppendProposer {
     pub(crate) async fn run(mut self) {
         let mut queue = AppendQueue::default();
+        // Whether more appends can arrive.
         let mut open = true;
+        // Whether the leadership is still being published.
         let mut followed = true;
         while open || !queue.is_idle() {
             while let Ok(arriving) = self.arriving.try_recv() {

@@ -10,8 +10,8 @@ use metadata_core::id::Offset;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};
 
-/// The maximum number of images. Beyond it, we drop the image whose removal leaves the smallest gap, which would have to be
-/// replayed.
+/// The maximum number of images. Beyond it, we drop the image whose neighbors are closest to each other, because the
+/// records in such a gap may have to be replayed.
 const KEPT_MAX: usize = 512;
 
 /// Recent images: see the module. Their positions are ascending.
@@ -23,7 +23,7 @@ impl RecentImages {
         self.0.lock()
     }
 
-    /// Keeps an image. If it is not newer than the last one, the log has restarted, and all others are dropped.
+    /// Keeps an image. If it is older than the last one, the log has restarted, and all others are dropped.
     pub(crate) fn keep(&self, image: &MetadataImage) {
         let mut images = self.images();
         let end = image.position().end_offset;

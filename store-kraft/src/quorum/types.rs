@@ -40,7 +40,8 @@ pub(crate) struct MemberAddress {
     pub(crate) seal: Option<QuorumSeal>,
     /// The order that every leader must carry out. It is the same for every member.
     pub(crate) order: Option<StandingOrder>,
-    /// What leaders have promised to operators. It is the same for every member.
+    /// The record of what leaders have granted to operators, such as the permit to restart a broker. It is the same for
+    /// every member.
     pub(crate) ledger: Option<StandingOrder>,
 }
 
@@ -54,8 +55,8 @@ impl StandingOrder {
     /// The maximum size in bytes. An order is repeated for each member, so it is not meant for data.
     const BYTES_MAX: usize = 1024;
 
-    /// An order of printable ASCII characters without spaces; `None` for `-`, any other text, or one of more than 1024
-    /// bytes.
+    /// An order of printable ASCII characters without spaces. `None` for any other text, for `-`, and for a text that
+    /// is empty or longer than 1024 bytes.
     pub fn new(text: impl Into<String>) -> Option<Self> {
         let text = text.into();
         let fits = (1..=Self::BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());

@@ -62,14 +62,15 @@ pub(super) fn parse(bytes: &[u8]) -> Result<EntryFrame<'_>, FormatError> {
     Ok(EntryFrame { flush_start: u64::from_be_bytes(*flush_start), entry })
 }
 
-/// The position of the first valid flush at or after `after`, where `bytes` begin at `position` (all positions are in
-/// the file). A frame that starts a flush contains its own position, so hardly any other place needs its checksum
-/// computed.
+/// The position of the first valid frame that starts a flush, at or after `after`. `bytes` begin at `position`, and all
+/// positions are in the file. Such a frame contains its own position, so the checksum is computed only where that
+/// matches.
 pub(super) fn find_flush_start(bytes: &[u8], position: u64, after: u64) -> Option<u64> {
     let skip = usize::try_from(after.checked_sub(position)?).ok()?;
-    for at in skip..bytes.len() {
-        let candidate = bytes.get(at..)?;
-        let place = position + at as u64;
+    for index in skip..bytes.len() {
+        let candidate = bytes.get(index..)?;
+        let place = position + index as u64;
+        // The start of the flush follows the length and the checksum, which have four bytes each.
         let names_itself = candidate.get(8..FRAME_HEADER_LEN).is_some_and(|named| named == place.to_be_bytes());
         if names_itself && parse(candidate).is_ok() {
             return Some(place);

@@ -48,13 +48,13 @@ impl OpenedRaftLog {
         let purged: Option<StoredLogId> = sealed_file::read(&writer::purged_path(dir), ValueKind::Purged)?;
         let purged: Option<LogId> = purged.map(Into::into);
         let (synced, mark) = SyncedFile::open(disk, &writer::synced_path(dir))?;
-        let firsts = segment_firsts(dir)?;
+        let first_indexes = segment_firsts(dir)?;
 
         let mut segments = VecDeque::new();
         let mut torn = None;
         let mut expected = None;
-        for (number, first) in firsts.iter().enumerate() {
-            let is_last = number + 1 == firsts.len();
+        for (number, first) in first_indexes.iter().enumerate() {
+            let is_last = number + 1 == first_indexes.len();
             let path = dir.join(writer::segment_name(*first));
             check_follows(&path, *first, expected, purged)?;
             let file = disk.open(&path)?;
@@ -71,7 +71,8 @@ impl OpenedRaftLog {
                 return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
             } else if let Some(FrameFlaw::Torn(reason)) = scanned.flaw {
                 let place = FileDamage { file: path.clone(), position: scanned.end, offset: None, reason };
-                // Every segment except the last was synced before the next was begun.
+                // How far this segment is known to be synced; `u64::MAX` for all of it. Every segment except the last
+                // was synced before the next was begun.
                 let synced = match mark {
                     _ if !is_last => u64::MAX,
                     Some(mark) if mark.segment == *first => mark.position,
@@ -230,12 +231,13 @@ fn parse_frame_location(bytes: &[u8], position: u64, index: u64) -> Result<(Fram
     Ok((place, frame.size()))
 }
 
+/// The index of the first entry of each segment in `dir`, ascending.
 fn segment_firsts(dir: &Path) -> Result<Vec<u64>, LogError> {
-    let mut firsts = Vec::new();
+    let mut first_indexes = Vec::new();
     for entry in std::fs::read_dir(dir).context("list", dir)? {
         let name = entry.context("list", dir)?.file_name();
-        firsts.extend(name.to_str().and_then(writer::parse_segment_name));
+        first_indexes.extend(name.to_str().and_then(writer::parse_segment_name));
     }
-    firsts.sort_unstable();
-    Ok(firsts)
+    first_indexes.sort_unstable();
+    Ok(first_indexes)
 }

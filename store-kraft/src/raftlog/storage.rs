@@ -58,8 +58,9 @@ impl RaftLogStore {
         Ok((Self { commands: orders, table, vote: Arc::new(Mutex::new(vote)), health, durable: None }, thread))
     }
 
-    /// Purges no entry before the applied state that includes it is durable. openraft purges the log while a received
-    /// snapshot is still being installed: a crash in between would lose both the entries and their result.
+    /// Makes a purge wait until the applied state that includes the purged entries is durable. openraft purges the log
+    /// while a received snapshot is still being installed, and a crash in between would lose both the entries and their
+    /// result.
     pub(crate) fn with_purge_limit(self, durable: watch::Receiver<Option<u64>>) -> Self {
         Self { durable: Some(durable), ..self }
     }

@@ -16,6 +16,7 @@ pub(super) struct SyncedPosition {
     pub(super) position: u64,
 }
 
+/// The size of the file: the segment and the position, with eight bytes each, and their CRC-32C.
 const LEN: usize = 20;
 
 #[derive(Debug)]

@@ -100,6 +100,7 @@ impl TableState {
         self.last().map_or(0, |last| last.index + 1)
     }
 
+    /// Keeps a new entry in memory, and drops the oldest ones beyond [`RECENT_BYTES_MAX`].
     pub(super) fn remember(&mut self, entry: RaftEntry, size: usize) {
         self.recent_bytes += size;
         self.recent.insert(entry.log_id.index, (entry, size));
@@ -109,7 +110,7 @@ impl TableState {
         }
     }
 
-    /// Removes entries from `index` on (inclusive).
+    /// Drops the entries from `index` on (inclusive) from memory.
     pub(super) fn forget_from(&mut self, index: u64) {
         let forgotten = self.recent.split_off(&index);
         self.recent_bytes -= forgotten.values().map(|(_, size)| size).sum::<usize>();

@@ -90,7 +90,7 @@ pub(super) struct RaftLogFiles {
     dir: PathBuf,
     segment_bytes: u64,
     synced: SyncedFile,
-    /// The last segment and its bytes.
+    /// The last segment: the index of its first entry, its file, and its length in bytes.
     last: Option<(u64, DiskFile, u64)>,
     buffer: Vec<u8>,
 }
@@ -100,7 +100,8 @@ impl RaftLogFiles {
         Self { disk, dir, segment_bytes, synced, last: None, buffer: Vec::new() }
     }
 
-    /// Continues at the end of an opened log. Everything found there is synced now, because it may not have been.
+    /// Prepares to append to the last segment of an opened log. The segment is synced first, because the previous
+    /// process may have ended before it synced its last writes.
     pub(super) fn resume_last_segment(&mut self, state: &TableState) -> DiskResult<()> {
         let Some(segment) = state.segments.back() else { return Ok(()) };
         let mut length = segment.file.len()?;
@@ -181,7 +182,8 @@ impl RaftLogFiles {
         let cut = table.with(|state| state.locate(index).map(|(segment, place)| (segment.first, place.position)));
         let Some((segment, position)) = cut else { return Ok(()) };
         self.synced.lower(SyncedPosition { segment, position })?;
-        // Remove later segments first: after a crash the log may then be shorter than intended, but never has a gap.
+        // Remove later segments first, from the last one backwards, so that a crash in between leaves no gap in the
+        // log.
         while let Some(last) = table.change(|state| match state.segments.back() {
             Some(last) if last.first > segment => state.segments.pop_back(),
             _ => None,
@@ -213,8 +215,8 @@ impl RaftLogFiles {
         loop {
             // Keep the last segment, because the mark refers to it.
             let removed = table.change(|state| {
-                let second = state.segments.get(1)?.first;
-                if second <= upto.index + 1 { state.segments.pop_front() } else { None }
+                let start_of_second = state.segments.get(1)?.first;
+                if start_of_second <= upto.index + 1 { state.segments.pop_front() } else { None }
             });
             let Some(segment) = removed else { break };
             self.disk.remove(segment.file.path())?;
