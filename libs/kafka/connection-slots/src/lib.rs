@@ -1,8 +1,8 @@
 //! Limits the connections of a port without letting a flood keep other clients out.
 //!
-//! A port that refuses connections when it is full belongs to the client that came first. Here a new connection is always
-//! accepted, and displaces another: of the address that has the most, the one that was idle for the longest. So a flood
-//! displaces itself. A connection that has proved to be important, such as a broker's, is never displaced.
+//! If a full port refuses new connections, whoever fills it first locks everyone else out. So here a new connection
+//! displaces an existing one instead: the longest idle connection of the address that has the most. A flood therefore
+//! displaces its own connections. A connection that is marked as protected, such as a broker's, is never displaced.
 //!
 //! ```
 //! use connection_slots::ConnectionSlots;
@@ -38,20 +38,20 @@ pub struct ConnectionSlot {
     id: u64,
 }
 
-/// Why a connection gets no slot: all that it could take are protected.
+/// Why a connection gets no slot: all connections that it could displace are protected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SlotsFull {
-    /// Its address has this many.
+    /// Its address is at its limit of this many connections.
     #[error("its address has {0} connections that can't be closed")]
     Address(usize),
-    /// The port has this many.
+    /// The port is at its limit of this many connections.
     #[error("the port has {0} connections that can't be closed")]
     Port(usize),
 }
 
 #[derive(Debug, Default)]
 struct SlotTable {
-    /// Counts up with each connection and each request, because only their order matters.
+    /// A logical clock, which ticks for each connection and each request. Only their order matters, not the real time.
     clock: u64,
     occupants: BTreeMap<u64, SlotOccupant>,
 }
@@ -71,7 +71,7 @@ impl SlotTable {
         self.clock
     }
 
-    /// Frees a slot of this address, or of any. `None` if all are protected.
+    /// Frees a slot of the address in `only`, or of any address if that is `None`. Returns `None` if all are protected.
     fn displace(&mut self, only: Option<IpAddr>) -> Option<()> {
         let is_candidate =
             |occupant: &SlotOccupant| !occupant.is_protected && only.is_none_or(|only| occupant.address == only);
@@ -82,6 +82,7 @@ impl SlotTable {
             *counts.entry(occupant.address).or_default() += 1;
         }
 
+        // Choose the address with the most connections, and among those the one that has been idle the longest.
         let (&id, _) =
             candidates().max_by_key(|(_, occupant)| (counts.get(&occupant.address), Reverse(occupant.last_request)))?;
         self.occupants.remove(&id).map(drop)

@@ -1,5 +1,5 @@
-//! Kafka's error codes, principals and SCRAM hashes. They are apart from `kafka-wire`, so that `decisions` can use them
-//! without depending on sockets.
+//! Kafka's error codes, principals and SCRAM hashes. They are separate from `kafka-wire`, so that `decisions` can use
+//! them without depending on sockets.
 
 mod error;
 mod principal;

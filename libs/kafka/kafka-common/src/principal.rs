@@ -6,7 +6,8 @@ use std::str::FromStr;
 /// The only type of principal in Apache Kafka itself.
 const USER: &str = "User";
 
-/// The type of a principal that has only the name of its login, because a principal builder might have given it another.
+/// The type for a principal of which we know only the login name. It is not `User`, because the brokers' principal
+/// builder might derive a different principal from that login.
 pub const LOGIN_PRINCIPAL_TYPE: &str = "Login";
 
 /// A principal: `User:alice`.

@@ -7,9 +7,9 @@ use sha2::{Digest as _, Sha256, Sha512};
 /// The hash algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScramHash {
-    /// That of SCRAM-SHA-256.
+    /// SHA-256, for SCRAM-SHA-256.
     Sha256,
-    /// That of SCRAM-SHA-512.
+    /// SHA-512, for SCRAM-SHA-512.
     Sha512,
 }
 
@@ -47,7 +47,7 @@ impl ScramHash {
         signature.unwrap_or_default()
     }
 
-    /// Compares in constant time.
+    /// Whether `signature` is the HMAC of `message`. The comparison takes constant time.
     pub fn is_signed(self, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
         match self {
             Self::Sha256 => mac::<Hmac<Sha256>>(key, message).is_some_and(|mac| mac.verify_slice(signature).is_ok()),

@@ -1,4 +1,4 @@
-//! The hosts that a broker keeps out by its limits for connections (`ConnectionQuotas`).
+//! Which hosts a broker bans through its connection limits (`ConnectionQuotas`).
 //!
 //! A limit of 0 for one host bans it, and a default of 0 admits only the hosts that have their own limit.
 
@@ -10,8 +10,8 @@ pub const PER_IP: &str = "max.connections.per.ip";
 /// The limits for single hosts: `HOST:COUNT,..`.
 pub const PER_IP_OVERRIDES: &str = "max.connections.per.ip.overrides";
 
-/// With this prefix the controllers' file has the brokers' values of both settings. Without it they would also be copied for
-/// Kafka's controllers, which would then refuse each other.
+/// The prefix under which the controllers' file has the brokers' values of both settings. Without a prefix they would
+/// be passed on to Kafka's controllers at the hand-over, which would then refuse each other's connections.
 pub const BROKERS_PREFIX: &str = "zk2kraft.brokers.";
 
 /// The two settings as they are written; `None` where one is not set.
@@ -28,7 +28,7 @@ impl AddressLimits {
         Self { per_ip: get(PER_IP), overrides: get(PER_IP_OVERRIDES) }
     }
 
-    /// With the values of `fallback` where there are none.
+    /// Fills in the missing values from `fallback`.
     #[must_use]
     pub fn or(self, fallback: &Self) -> Self {
         let Self { per_ip, overrides } = fallback.clone();
@@ -51,6 +51,7 @@ impl AddressLimits {
         self.entries().flatten().collect()
     }
 
+    /// The host and limit of each override; `None` for one that is malformed. A negative limit counts as 0.
     fn entries(&self) -> impl Iterator<Item = Option<(&str, u32)>> {
         let entries = self.overrides.iter().flat_map(|text| text.split(',')).filter(|entry| !entry.trim().is_empty());
         // An IPv6 address has colons too.
@@ -65,14 +66,15 @@ impl AddressLimits {
         self.hosts().into_values().fold(self.default_limit(), u32::max)
     }
 
-    /// The lowest limit of a host with these `addresses`. An entry with its `name` stands for all of them.
+    /// The limit that applies to a host with this `name` and these `addresses`. If several overrides match, the lowest
+    /// is used.
     pub fn limit_of(&self, name: &str, addresses: &[IpAddr]) -> u32 {
         let hosts = self.hosts();
         let of_address = |address: &IpAddr| {
             let entry = hosts.iter().find(|(host, _)| parse_address(host) == Some(*address));
             entry.map(|(_, limit)| *limit)
         };
-        // It is unknown which of its addresses the host connects from, but one with an entry is the likely one.
+        // We don't know which address the host connects from. If one has an override, assume that it is that one.
         let entries = addresses.iter().filter_map(of_address).chain(hosts.get(name).copied());
         entries.min().unwrap_or_else(|| self.default_limit())
     }
@@ -81,7 +83,7 @@ impl AddressLimits {
         self.per_ip.as_deref().and_then(|count| count.parse().ok()).unwrap_or(u32::MAX)
     }
 
-    /// Hosts are compared as they are written.
+    /// Whether `host` may connect. Hosts are compared as text, without resolving names.
     fn admits(&self, host: &str) -> bool {
         match self.hosts().get(host) {
             Some(limit) => *limit > 0,
@@ -89,8 +91,9 @@ impl AddressLimits {
         }
     }
 
-    /// The lines that the controllers' file needs, which has these limits, to keep out the hosts of a broker too; none if it does so
-    /// already. They include what the file has, because brokers may have different lists.
+    /// The lines to add to the controllers' file so that it also bans the hosts that `broker` bans. `self` is the
+    /// limits that the file has now. The result is empty if they suffice. Otherwise it includes them, because brokers
+    /// may have different lists.
     pub fn lines_to_match_broker(&self, broker: &Self) -> Vec<String> {
         let admits_others = self.admits_others() && broker.admits_others();
         let mut hosts = broker.hosts();
@@ -108,7 +111,7 @@ impl AddressLimits {
                     entries.push(format!("{host}:{limit}"));
                 }
             } else if is_banned_by(self, host) || is_banned_by(broker, host) {
-                // A limit of 0 is kept where the default is 0 too, because it bans the host at more listeners.
+                // Keep an explicit 0 even if the default is 0 too, because an explicit ban applies at more listeners.
                 entries.push(format!("{host}:0"));
             }
         }
@@ -122,7 +125,8 @@ impl AddressLimits {
     }
 }
 
-/// The address in an entry; `None` if it has a name. Java reads `127.0.0.010` as decimal, and the system's resolver would read it as octal.
+/// Parses the host of an override as an IP address; `None` if it is a name. IPv4 is parsed here because Java reads
+/// `127.0.0.010` as decimal, whereas the system's resolver would read it as octal.
 pub fn parse_address(host: &str) -> Option<IpAddr> {
     let octets: Option<Vec<u8>> = host.split('.').map(|part| part.parse().ok()).collect();
     match octets.and_then(|octets| <[u8; 4]>::try_from(octets).ok()) {

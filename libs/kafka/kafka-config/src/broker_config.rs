@@ -31,7 +31,7 @@ pub struct BrokerConfig {
 }
 
 impl From<Properties> for BrokerConfig {
-    /// All references stay, because the configuration may be from another machine.
+    /// References to config providers are not resolved, because the configuration may be from another machine.
     fn from(written: Properties) -> Self {
         Self { properties: written.clone(), written }
     }
@@ -53,8 +53,8 @@ impl BrokerConfig {
         Ok(Properties::parse(text)?.into())
     }
 
-    /// Reads a file of this machine, and the files that it refers to. References to environment variables stay, because the broker's
-    /// environment is not ours.
+    /// Reads a file on this machine, and the files that it refers to. References to environment variables are not
+    /// resolved, because the broker's environment is not ours.
     ///
     /// # Errors
     /// As [`Properties::read`].
@@ -73,7 +73,7 @@ impl BrokerConfig {
         self.properties.get(key).map(str::trim).filter(|value| !value.is_empty())
     }
 
-    /// How long the broker may be silent in ZooKeeper mode until it loses its partitions, if ZooKeeper has its usual limit.
+    /// The broker's effective session timeout in ZooKeeper mode, assuming that ZooKeeper has its usual upper limit.
     pub fn zookeeper_session(&self) -> Duration {
         let millis = self.get("zookeeper.session.timeout.ms").and_then(|value| value.parse().ok());
         let requested = match millis {
@@ -83,8 +83,9 @@ impl BrokerConfig {
         requested.min(ZOOKEEPER_SESSION_MAX)
     }
 
-    /// The value of `broker.session.timeout.ms` for its cluster. With Kafka 4 no restart is shorter than that, so a
-    /// cluster that has ZooKeeper mode's default gets the shorter one of KRaft mode. Any other value was chosen, and is kept.
+    /// The `broker.session.timeout.ms` for this broker's cluster. With Kafka 4 a restart takes at least that long, so a
+    /// cluster with the default ZooKeeper session timeout gets KRaft's shorter default. Any other timeout was chosen on
+    /// purpose, and is kept, unless it is shorter than three heartbeats.
     pub fn kraft_session(&self) -> Duration {
         match self.zookeeper_session() {
             ZOOKEEPER_SESSION_DEFAULT => BROKER_SESSION_DEFAULT,
@@ -119,7 +120,7 @@ impl BrokerConfig {
         list.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from).collect()
     }
 
-    /// Whether it configures where the controllers are, and so how to reach them.
+    /// Whether the file already names the controllers, and so has its own settings for connecting to them.
     pub(crate) fn reaches_controllers(&self) -> bool {
         self.properties.get("controller.quorum.voters").is_some()
     }
@@ -129,12 +130,12 @@ impl BrokerConfig {
         self.inter_broker_settings("ssl.")
     }
 
-    /// The settings with this beginning that only its listener between brokers has, without the listener's prefix.
+    /// The settings of the inter-broker listener whose names start with `beginning`, without the listener's prefix.
     pub(crate) fn inter_broker_settings(&self, beginning: &str) -> Vec<(&str, &str)> {
         let name = self.properties.get("inter.broker.listener.name");
         let name = name.or_else(|| self.properties.get("security.inter.broker.protocol")).unwrap_or("PLAINTEXT");
-        let own = format!("listener.name.{}.", name.trim().to_lowercase());
-        let settings = self.written.iter().filter_map(|(key, value)| Some((key.strip_prefix(&own)?, value)));
+        let prefix = format!("listener.name.{}.", name.trim().to_lowercase());
+        let settings = self.written.iter().filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?, value)));
         settings.filter(|(setting, _)| setting.starts_with(beginning)).collect()
     }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use metadata_core::metadata_version::MetadataVersion;
 use serde::{Deserialize, Serialize};
 
-/// The release of a running broker. Brokers don't state it, so it is concluded from the requests that they support, and a variant
-/// stands for all releases up to the next one.
+/// The release of a running broker. Brokers don't report it, so it is inferred from the request versions that they
+/// support. Each variant covers all releases up to the next variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are Kafka's")]
 pub enum BrokerRelease {
@@ -52,7 +52,8 @@ impl BrokerRelease {
         self >= Self::OLDEST_SUPPORTED && self.needs_agent()
     }
 
-    /// The newest `message.format.version` that it can read, if it needs the agent. It does not start beside a topic with a later one.
+    /// The newest `message.format.version` that this release knows, if it needs the agent. A broker does not start if a
+    /// topic has a newer one.
     pub fn newest_message_format(self) -> Option<ProtocolVersion> {
         if !self.needs_agent() {
             return None;
@@ -68,7 +69,8 @@ impl BrokerRelease {
         Some(format)
     }
 
-    /// The highest metadata version at which it understands the Fetch of brokers in KRaft mode, which don't ask for a leader's versions
+    /// The highest metadata version at which this release still understands Fetch requests from brokers in KRaft mode.
+    /// Those derive the request version from the metadata version, without asking the leader
     /// (`MetadataVersion.fetchRequestVersion`). `None` if there is no limit, or if the agent makes them ask.
     pub fn highest_metadata_version(self) -> Option<MetadataVersion> {
         match self {
@@ -99,18 +101,18 @@ impl fmt::Display for BrokerRelease {
     }
 }
 
-/// Tells the oldest release that a broker on ZooKeeper may run during a migration, now or after it has gone back. The answer is fixed
-/// when the takeover is ordered. By default it is [`BrokerRelease::OLDEST_WITHOUT_AGENT`].
+/// Provides the oldest release that a broker in ZooKeeper mode may run during a migration, now or after it is rolled
+/// back. The value is fixed when the takeover is ordered. By default it is [`BrokerRelease::OLDEST_WITHOUT_AGENT`].
 #[derive(Clone)]
 pub struct OldestRelease(Arc<dyn Fn() -> BrokerRelease + Send + Sync>);
 
 impl OldestRelease {
-    /// One that calls `read` each time, which must not block.
+    /// Creates a provider that calls `read` each time. `read` must not block.
     pub fn new(read: impl Fn() -> BrokerRelease + Send + Sync + 'static) -> Self {
         Self(Arc::new(read))
     }
 
-    /// The present answer.
+    /// The current value.
     pub fn get(&self) -> BrokerRelease {
         self.0()
     }

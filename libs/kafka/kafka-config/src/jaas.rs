@@ -125,7 +125,7 @@ fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule
         let value = match tokens.read_token()? {
             Some(JaasToken::Word(value) | JaasToken::Quoted(value)) if has_equals_sign => value,
             _ => {
-                // Without the name: it may be the second word of a password.
+                // The option's name is not shown, because it may be the second word of an unquoted password.
                 return Err(ConfigError::new(
                     "an option has no value: write NAME=\"VALUE\", with quotation marks around spaces",
                 ));
@@ -164,6 +164,7 @@ impl JaasLexer<'_> {
             match (ahead.next(), ahead.next()) {
                 (Some('/'), Some('/')) => _ = ahead.find(|c| *c == '\n'),
                 (Some('/'), Some('*')) => {
+                    // Skip to the end of the block comment.
                     while ahead.find(|c| *c == '*').is_some() && ahead.next_if_eq(&'/').is_none() {}
                 }
                 _ => return,

@@ -15,7 +15,7 @@ const PASSWORD_SUFFIXES: [&str; 7] = [
 const SECRET_SUFFIXES: [&str; 8] =
     ["password", "passphrase", "secret", "secret.key", "master.key", "credentials", "token", "user.info"];
 
-/// Whether the values of a broker's config key are encrypted.
+/// Whether this broker config is of Kafka's type PASSWORD, whose dynamic values are stored encrypted in ZooKeeper.
 pub fn is_password_key(key: &str) -> bool {
     PASSWORD_SUFFIXES.iter().any(|suffix| key.ends_with(suffix))
 }

@@ -26,7 +26,7 @@ impl PrivateFile {
     /// # Errors
     /// The folder is not writable, or there is something that is not a regular file ([`ErrorKind::InvalidInput`]).
     pub fn begin(path: &Path) -> io::Result<Self> {
-        let (at, replaces) = match fs::metadata(path) {
+        let (target_path, replaces) = match fs::metadata(path) {
             Ok(found) if found.is_file() => (path.canonicalize()?, true),
             Ok(found) => {
                 return Err(unsuitable(format!("it is {}, not a regular file", describe_file_type(found.file_type()))));
@@ -39,8 +39,9 @@ impl PrivateFile {
             },
             Err(error) => return Err(error),
         };
-        let folder = at.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")).to_owned();
-        Ok(Self { file: NamedTempFile::new_in(&folder)?, folder, target_path: at, replaces })
+        let parent = target_path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let folder = parent.unwrap_or(Path::new(".")).to_owned();
+        Ok(Self { file: NamedTempFile::new_in(&folder)?, folder, target_path, replaces })
     }
 
     /// Like [`Self::begin`], but only if there is no file yet.
@@ -81,14 +82,14 @@ fn unsuitable(reason: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, reason)
 }
 
-fn describe_file_type(found: FileType) -> &'static str {
-    if found.is_dir() {
+fn describe_file_type(file_type: FileType) -> &'static str {
+    if file_type.is_dir() {
         "a directory"
-    } else if found.is_block_device() || found.is_char_device() {
+    } else if file_type.is_block_device() || file_type.is_char_device() {
         "a device"
-    } else if found.is_fifo() {
+    } else if file_type.is_fifo() {
         "a pipe"
-    } else if found.is_socket() {
+    } else if file_type.is_socket() {
         "a socket"
     } else {
         "something else"

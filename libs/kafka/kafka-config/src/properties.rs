@@ -19,7 +19,7 @@ pub struct Properties {
     comments: BTreeMap<String, String>,
 }
 
-/// Comments don't count, as they don't for Java.
+/// Comments are ignored in the comparison, because Java ignores them too.
 impl PartialEq for Properties {
     fn eq(&self, other: &Self) -> bool {
         self.values == other.values
@@ -162,6 +162,7 @@ impl<I: Iterator<Item = char>> LogicalLines<I> {
                 }
             }
             logical.push_str(line);
+            // An odd number of backslashes at the end continues the line.
             is_continued = line.bytes().rev().take_while(|&b| b == b'\\').count() % 2 == 1;
             if !is_continued {
                 return Some((first, logical));

@@ -14,8 +14,9 @@
 //! is one to any other class, because only Java could load it. Restrictions (`allowed.paths`, `allowlist.pattern`) are
 //! not applied.
 //!
-//! A reference means a file on the machine that the configuration is for. Only [`load`] and [`resolve`] read this machine's files, so
-//! they are not for a configuration from elsewhere: its author could name the operator's secrets.
+//! A reference names a file on the machine that the configuration is for. Only [`load`] and [`resolve`] read files on
+//! this machine. Never use them for a configuration from elsewhere, because its author could refer to the operator's
+//! secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -93,7 +94,8 @@ impl Properties {
     /// The value of a key, trimmed, as Kafka does when it parses values; `None` if it is absent or empty.
     ///
     /// # Errors
-    /// The value contains a reference that could not be followed. For example, a password would be the reference itself.
+    /// The value contains a reference that could not be followed. Otherwise the reference's text might be used as a
+    /// password.
     pub fn get_resolved(&self, key: &str) -> Result<Option<&str>, ConfigError> {
         let Some(value) = self.get(key).map(str::trim).filter(|value| !value.is_empty()) else { return Ok(None) };
         if has_reference(value) {
@@ -106,7 +108,7 @@ impl Properties {
     }
 }
 
-/// Whether a value refers to a config provider, and so stands for another one.
+/// Whether a value contains a reference to a config provider.
 pub(crate) fn has_reference(value: &str) -> bool {
     next_reference(value, 0).is_some()
 }
@@ -159,7 +161,7 @@ fn resolve_with(
         return resolved;
     }
     for (key, value) in properties.iter().filter(|(_, value)| value.contains("${")) {
-        let stands_for = |reference: &ProviderReference<'_>| match providers.get(reference.provider) {
+        let look_up = |reference: &ProviderReference<'_>| match providers.get(reference.provider) {
             Some(provider @ (ConfigProvider::File | ConfigProvider::Directory)) => {
                 let Some(file) = provider.find_file(reference) else { return Ok(None) };
                 provider
@@ -172,7 +174,7 @@ fn resolve_with(
             }
             None => Ok(None),
         };
-        match replace_references(value, stands_for) {
+        match replace_references(value, look_up) {
             Ok(value) => resolved.properties.set(key, value),
             Err(reason) => _ = resolved.unreadable_keys.insert(key.to_owned(), reason.to_string()),
         }
@@ -188,7 +190,7 @@ pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
     list_references(properties).filter(is_variable).map(|(_, reference)| reference.key.to_owned()).collect()
 }
 
-/// The files that it refers to.
+/// The files that a configuration refers to.
 pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
     list_references(properties).filter_map(|(provider, reference)| provider.find_file(&reference)).collect()
 }
@@ -236,19 +238,19 @@ fn next_reference(value: &str, mut from: usize) -> Option<ProviderReference<'_>>
 
 fn replace_references(
     value: &str,
-    stands_for: impl Fn(&ProviderReference<'_>) -> Result<Option<String>, ConfigError>,
+    look_up: impl Fn(&ProviderReference<'_>) -> Result<Option<String>, ConfigError>,
 ) -> Result<String, ConfigError> {
     let mut text = String::with_capacity(value.len());
-    let mut done = 0;
-    while let Some(reference) = next_reference(value, done) {
-        text.push_str(&value[done..reference.span.start]);
-        match stands_for(&reference)? {
+    let mut copied_up_to = 0;
+    while let Some(reference) = next_reference(value, copied_up_to) {
+        text.push_str(&value[copied_up_to..reference.span.start]);
+        match look_up(&reference)? {
             Some(known) => text.push_str(&known),
             None => text.push_str(&value[reference.span.clone()]),
         }
-        done = reference.span.end;
+        copied_up_to = reference.span.end;
     }
-    text.push_str(&value[done..]);
+    text.push_str(&value[copied_up_to..]);
     Ok(text)
 }
 

@@ -41,10 +41,10 @@ pub fn differences(file: &BrokerConfig, running: &BTreeMap<String, Option<String
     names.into_iter().filter_map(|name| difference(name, file, running)).collect()
 }
 
-/// Stands for the value of a secret, which the broker keeps to itself.
+/// Is shown in place of a value that the broker does not reveal.
 const HIDDEN: &str = "[hidden]";
 
-/// Kafka sets each of these to the other one if it is missing, and a broker with another id would not have been asked.
+/// These are not compared: Kafka fills in either one from the other, and the broker was addressed by its id anyway.
 const IDS: [&str; 2] = ["broker.id", "node.id"];
 
 fn difference(
@@ -63,20 +63,22 @@ fn difference(
             file: file_value.map(str::to_owned),
         })
     };
+    // The running value is `None` if the broker was started without the setting, and `Some(None)` if it hides the
+    // value.
     match (file_value, running.get(name)) {
         (None, Some(None)) => difference(Some(HIDDEN)),
-        (None, Some(Some(there))) if !there.trim().is_empty() => difference(Some(there)),
-        (Some(here), there) => {
-            // Kafka returns no value of secrets, and of names that it does not know.
+        (None, Some(Some(in_broker))) if !in_broker.trim().is_empty() => difference(Some(in_broker)),
+        (Some(in_file), in_broker) => {
+            // Kafka hides the values of secrets, and of settings that it does not know.
             let defs = ConfigDefs::broker();
-            if defs.resolve_name(name).is_none() || crate::is_secret(name) || has_reference(here) {
+            if defs.resolve_name(name).is_none() || crate::is_secret(name) || has_reference(in_file) {
                 return None;
             }
-            match there {
+            match in_broker {
                 Some(None) => None,
-                Some(Some(there)) if defs.are_values_equivalent(name, here, there) => None,
-                None if here.trim().is_empty() => None,
-                there => difference(there.and_then(Option::as_deref)),
+                Some(Some(in_broker)) if defs.are_values_equivalent(name, in_file, in_broker) => None,
+                None if in_file.trim().is_empty() => None,
+                in_broker => difference(in_broker.and_then(Option::as_deref)),
             }
         }
         (None, _) => None,

@@ -1,7 +1,7 @@
 //! Names of settings that several modules read.
 
-/// With this prefix before a setting's name, and the value `true`, the controllers' file accepts that its value of that
-/// setting is not the brokers'.
+/// Setting this prefix plus a setting's name to `true` in the controllers' file accepts that the controllers' value of
+/// that setting differs from the brokers'.
 pub const ACCEPT_PREFIX: &str = "zk2kraft.accept.";
 
 /// Kafka's setting for the users whom no ACL restricts, separated by semicolons.

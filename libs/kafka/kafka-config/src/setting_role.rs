@@ -12,9 +12,10 @@ static ROLES: LazyLock<BTreeMap<&'static str, SettingRole>> =
 /// Which process acts on a broker setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingOwner {
-    /// The controller decides by it: ours, and then Kafka's.
+    /// The controller acts on it: first ours, and later Kafka's.
     Controller,
-    /// The same, but brokers report only that they have it, and not its value (`KafkaConfig.maybeSensitive`).
+    /// Like [`Self::Controller`], but brokers report only that it is set, and hide its value
+    /// (`KafkaConfig.maybeSensitive`).
     Hidden,
     /// Topics inherit it. Brokers apply their own value; the controller validates a topic's configs against its value,
     /// and returns that in the response to CreateTopics (`ControllerConfigurationValidator`).
@@ -50,7 +51,7 @@ pub struct SettingRole {
     pub name: &'static str,
     /// Which process acts on it.
     pub role: SettingOwner,
-    /// What a controller decides by it, in Markdown; empty if the role says everything.
+    /// What a controller uses it for, in Markdown; empty if the role says it all.
     pub decides: &'static str,
 }
 

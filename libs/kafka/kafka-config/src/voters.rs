@@ -52,8 +52,9 @@ pub fn parse_host_port(text: &str) -> Result<String, ConfigError> {
     let wrong = || ConfigError::new(format!("{text:?} is not an address: expected HOST:PORT"));
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     port.parse::<u16>().map_err(|_| wrong())?;
-    let bare = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
-    if host.is_empty() || !bare || host.contains(['/', ' ', '@', ',']) {
+    // An IPv6 address must be in brackets.
+    let is_unambiguous = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
+    if host.is_empty() || !is_unambiguous || host.contains(['/', ' ', '@', ',']) {
         return Err(wrong());
     }
     Ok(text.to_owned())

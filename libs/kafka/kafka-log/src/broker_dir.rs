@@ -83,7 +83,8 @@ impl BrokerDir {
         })
     }
 
-    /// A log directory that was listed elsewhere: the name of each directory in it, with the id in its `partition.metadata`.
+    /// A log directory that was listed on another machine. `directories` has the name of each directory in it, with the
+    /// topic id from its `partition.metadata`.
     pub fn of_listing<'a>(
         path: &Path,
         properties: Option<(MetaPropertiesVersion, MetaProperties)>,
@@ -118,11 +119,13 @@ impl BrokerDir {
     }
 }
 
-/// Whether a directory `__cluster_metadata-0` exists, and is known to be a metadata log. On ZooKeeper a user's topic may have that name.
+/// Whether this `__cluster_metadata-0` directory exists and really is a metadata log. In ZooKeeper mode, a user's topic
+/// may have that name too.
 pub fn is_metadata_log(directory: &Path) -> bool {
     let is_segment = |file: &fs::DirEntry| file.path().extension().is_some_and(|extension| extension == "log");
     match (read_topic_id(&directory.join(PARTITION_METADATA)), fs::read_dir(directory)) {
-        // A metadata log gets its id before its first record, and a replica from before Kafka 2.8 has none.
+        // There is no topic id. A metadata log gets its id before its first record, so if there are any records, this
+        // is a replica from before Kafka 2.8.
         (Ok(None), Ok(files)) => files
             .flatten()
             .filter(is_segment)
@@ -132,7 +135,8 @@ pub fn is_metadata_log(directory: &Path) -> bool {
     }
 }
 
-/// A broker that has only begun a metadata log has not written its id yet.
+/// Whether this is the id of the metadata topic. A missing id counts too, because a broker that has only just created
+/// its metadata log has not written the id yet.
 fn is_of_metadata_topic(id: Option<TopicId>) -> bool {
     id.is_none_or(|id| id == TopicId(METADATA_TOPIC_ID))
 }
@@ -189,7 +193,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
     let path = dir.join(META_PROPERTIES);
     let _lock = DirectoryLock::take(dir)?;
 
-    let Some((version, mut found)) = MetaProperties::read_versioned(&path)? else {
+    let Some((version, mut existing)) = MetaProperties::read_versioned(&path)? else {
         if BrokerDir::inspect(dir)?.is_unused() {
             let cluster_id = cluster_id.to_owned();
             return MetaProperties { node_id, cluster_id, directory_id: Some(directory_id) }.write(&disk, &path);
@@ -198,21 +202,21 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
         return Err(Error::not_applied(ErrorKind::Invalid, message));
     };
 
-    if found.cluster_id.is_empty() {
-        cluster_id.clone_into(&mut found.cluster_id);
+    if existing.cluster_id.is_empty() {
+        cluster_id.clone_into(&mut existing.cluster_id);
     }
-    found.check_owner(&path, node_id, cluster_id)?;
-    if version == MetaPropertiesVersion::V1 && found.directory_id.is_some() {
+    existing.check_owner(&path, node_id, cluster_id)?;
+    if version == MetaPropertiesVersion::V1 && existing.directory_id.is_some() {
         return Ok(());
     }
 
     let backup = dir.join(BACKUP);
-    // An existing backup is from an interrupted attempt, and only the first one is the original.
+    // If a backup exists, it is from an interrupted attempt. Keep it, because it has the original content.
     if !backup.exists() {
         let original = fs::read(&path).context("read", &path)?;
         disk.replace(&backup, &original)?;
     }
-    MetaProperties { directory_id: Some(found.directory_id.unwrap_or(directory_id)), ..found }.write(&disk, &path)
+    MetaProperties { directory_id: Some(existing.directory_id.unwrap_or(directory_id)), ..existing }.write(&disk, &path)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! A metadata log in a broker's own log directory, for a node with both roles, and the way back from it.
+//! Puts a metadata log into a broker's own log directory, for a node with both roles, and undoes that conversion.
 //!
-//! A broker in ZooKeeper mode starts beside such a log, but not with a `meta.properties` of version 1. Each function that
-//! writes takes the directory's lock, and is `Unavailable` while a server has it.
+//! A broker in ZooKeeper mode can start with such a log in its directory, but not with a `meta.properties` of version
+//! 1. Each function that writes takes the directory's lock, and fails with `Unavailable` while a server holds it.
 
 use std::fs;
 use std::io::ErrorKind::NotFound;
@@ -68,7 +68,7 @@ pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
     write_log(&FileSystem::default(), &DirectoryLayout::new(dir), image, version)
 }
 
-/// Puts back the `meta.properties` that [`convert`](super::convert) has kept, if it has.
+/// Restores the backup of `meta.properties` that [`convert`](super::convert) made, if there is one.
 ///
 /// # Errors
 /// `Unavailable`: it can't be renamed.

@@ -143,6 +143,7 @@ impl LogDump {
             let position = reader.position();
             let expected = sequence.next;
             let Some(batch) = reader.read_batch(Some(expected))? else {
+                // The file has ended. In a log, the next segment must start at the offset after this one's last batch.
                 self.next = self.next.map(|_| expected);
                 self.current = None;
                 continue;

@@ -55,9 +55,10 @@ pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
     if names.is_empty() {
         return Ok(DirectoryOccupancy::Free);
     }
-    let begun = names.iter().any(|name| name == BEGUN);
+    let is_begun = names.iter().any(|name| name == BEGUN);
     let ours = [BEGUN, BOOTSTRAP_CHECKPOINT, PARTITION_DIR];
-    let foreign = names.into_iter().find(|name| !begun || !ours.contains(&finished_name(name)));
+    // Without the marker file every entry is foreign, even if it has one of our names.
+    let foreign = names.into_iter().find(|name| !is_begun || !ours.contains(&finished_name(name)));
     match foreign {
         Some(name) => Ok(DirectoryOccupancy::Foreign(name)),
         None => Ok(DirectoryOccupancy::Begun),

@@ -97,7 +97,7 @@ impl DirectoryLayout {
     }
 }
 
-/// The names in a directory, sorted, without those that file systems create; empty if there is no directory.
+/// The names in a directory, sorted, except for the lock file and `lost+found`; empty if the directory does not exist.
 pub fn list_names(dir: &Path) -> DiskResult<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -64,7 +64,8 @@ impl DirectoryLock {
         Ok(lock)
     }
 
-    /// Writes the process id, which is only used in the message above. The lock itself is held by the operating system.
+    /// Writes our process id into the file, so that others can name the holder in their errors. The lock itself is the
+    /// operating system's, and does not depend on this.
     fn sign(&mut self) -> io::Result<()> {
         self.file.set_len(0)?;
         writeln!(self.file, "{}", std::process::id())
@@ -87,8 +88,8 @@ fn named_holder(file: &File, path: &Path) -> String {
     }
 }
 
-/// The process that holds the lock: for Kafka's kind of lock the kernel reports it, for ours the holder wrote it to the
-/// file.
+/// The id of the process that holds the lock. For Kafka's kind of lock the kernel reports it. For ours it does not, so
+/// we read the id that the holder wrote into the file.
 fn holder(file: &File, path: &Path) -> Option<String> {
     if let Some(id) = system::holder(file) {
         return Some(id.to_string());

@@ -48,10 +48,10 @@ impl LogReader {
         })
     }
 
-    /// Applies `of` to the next batch; `None` at the end. An error of `of` is reported as damage.
+    /// Applies `convert` to the next batch; `None` at the end. An error from `convert` is reported as damage.
     fn map_next_batch<T>(
         &mut self,
-        of: impl Fn(&RecordBatch<'_>) -> Result<T, FormatError>,
+        convert: impl Fn(&RecordBatch<'_>) -> Result<T, FormatError>,
     ) -> Result<Option<T>, LogError> {
         loop {
             let expected = self.sequence.next;
@@ -75,14 +75,15 @@ impl LogReader {
                 continue;
             };
             let header = *batch.header();
+            // The index is sparse, so the reader may have been opened before the batch that is wanted.
             if header.end_offset() <= expected {
                 continue;
             }
             if header.base_offset < expected {
                 return Err(LogError::InsideBatch { from: expected, base: header.base_offset });
             }
-            return match self.sequence.check_and_advance(&header).and_then(|()| of(&batch)) {
-                Ok(taken) => Ok(Some(taken)),
+            return match self.sequence.check_and_advance(&header).and_then(|()| convert(&batch)) {
+                Ok(converted) => Ok(Some(converted)),
                 Err(reason) => Err(damage(reason.to_string()).into()),
             };
         }
@@ -132,9 +133,9 @@ pub fn read_bytes(
     let mut reader = LogReader::new(Arc::clone(&segments), from, end);
     loop {
         let room = bytes_max.saturating_sub(bytes.len());
-        let first = bytes.is_empty();
+        let is_first = bytes.is_empty();
         let next = reader.map_next_batch(|batch| {
-            let fits = first || batch.bytes().len() <= room;
+            let fits = is_first || batch.bytes().len() <= room;
             if !fits {
                 return Ok(None);
             }
@@ -145,23 +146,25 @@ pub fn read_bytes(
                 bytes.extend(batch);
                 read_end = end_offset;
             }
+            // The next batch does not fit, or there is none.
             Ok(Some(None) | None) => return Ok((bytes, read_end)),
+            // `from` is inside a batch, so begin again at the start of that batch.
             Err(LogError::InsideBatch { base, .. }) => reader = LogReader::new(Arc::clone(&segments), base, end),
             Err(error) => return Err(error),
         }
     }
 }
 
-/// Replays the log from `image` up to `end` (exclusive; the end of a batch). It calls `passing` with the first image
-/// and with the image after each batch.
+/// Replays the log from `image` up to `end` (exclusive; the end of a batch). It calls `on_image` with the initial
+/// image, and with the image after each batch.
 pub fn replay(
     segments: Arc<LogSegments>,
     dir: &Path,
     image: MetadataImage,
     end: Offset,
-    mut passing: impl FnMut(&MetadataImage),
+    mut on_image: impl FnMut(&MetadataImage),
 ) -> Result<MetadataImage, LogError> {
-    passing(&image);
+    on_image(&image);
     let mut reader = LogReader::new(segments, image.position().end_offset, end);
     let mut loader = ImageLoader::new(image);
     while let Some(batch) = reader.read_batch()? {
@@ -173,12 +176,13 @@ pub fn replay(
             offset: Some(batch.base_offset),
             reason: format!("the log contradicts itself: {error}"),
         })?;
-        passing(loader.image());
+        on_image(loader.image());
     }
     Ok(loader.image().clone())
 }
 
-/// The time and checksum of the batch that ends at `end` (exclusive) and has its epoch.
+/// The timestamp and checksum of the batch that ends exactly at `end` (exclusive) and has the epoch of `end`. `None` if
+/// the log, which begins at `start`, has no such batch, or can't be read.
 pub fn batch_ending_at(segments: &LogSegments, start: Offset, end: Position) -> Option<(TimestampMs, u32)> {
     let last = end.last().filter(|last| *last >= start)?;
     let (path, position) = segments.locate(last)?;

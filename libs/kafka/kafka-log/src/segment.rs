@@ -57,16 +57,16 @@ impl BatchReader {
             return Ok(None);
         }
         self.fill(0, left.min(HEADER_LEN as u64))?;
-        // The size is known from the header and is at most 8 MiB, so memory is only allocated after this check.
-        let sound = match BatchHeader::parse(&self.buffer) {
+        // Parsing the header checks that the size is at most 8 MiB. Only then is memory allocated for the rest.
+        let parsed = match BatchHeader::parse(&self.buffer) {
             Ok(header) => {
-                let had = self.buffer.len();
-                self.fill(had, left.min(header.size as u64))?;
+                let already_read = self.buffer.len();
+                self.fill(already_read, left.min(header.size as u64))?;
                 RecordBatch::parse(&self.buffer)
             }
             Err(flaw) => Err(flaw),
         };
-        match sound {
+        match parsed {
             Ok(batch) => {
                 self.position += batch.bytes().len() as u64;
                 Ok(Some(batch))
@@ -81,10 +81,10 @@ impl BatchReader {
         }
     }
 
-    /// Reads until the buffer has `length` bytes. It already has `had`.
-    fn fill(&mut self, had: usize, length: u64) -> Result<(), LogError> {
-        self.buffer.truncate(had);
-        let wanted = length - had as u64;
+    /// Reads until the buffer has `length` bytes. Its first `already_read` bytes are kept.
+    fn fill(&mut self, already_read: usize, length: u64) -> Result<(), LogError> {
+        self.buffer.truncate(already_read);
+        let wanted = length - already_read as u64;
         let read = (&mut self.file).take(wanted).read_to_end(&mut self.buffer).context("read", &self.path)?;
         if read as u64 == wanted {
             return Ok(());

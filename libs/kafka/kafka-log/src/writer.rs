@@ -31,6 +31,7 @@ struct LogSegment {
 }
 
 impl LogSegment {
+    /// Accounts for a batch at the end of the segment, and adds it to the index if an entry is due.
     fn note(&mut self, header: &BatchHeader) {
         if self.index.last().is_none_or(|(_, position)| self.size - position >= INDEX_INTERVAL) {
             self.index.push((header.base_offset, self.size));
@@ -42,8 +43,8 @@ impl LogSegment {
 
 /// The segments of a log, shared by its writer and its readers.
 ///
-/// `start <= segments' bases <= end`. Readers only look at batches before the committed end, which the writer announces
-/// after writing them; anything after it may still be cut.
+/// The segments' base offsets lie between the log's start and its end. Readers only look at batches before the
+/// committed end, which the writer announces after writing them. Anything after that may still be truncated.
 #[derive(Debug, Default)]
 pub struct LogSegments(RwLock<VecDeque<LogSegment>>);
 
@@ -179,6 +180,7 @@ impl SegmentWriter {
         Ok((writer, truncation))
     }
 
+    /// Verifies one segment and adds it to the log. Whatever lies after `kept.end` is truncated, and recorded in `cut`.
     fn open_segment(
         &mut self,
         base: Offset,
@@ -206,9 +208,9 @@ impl SegmentWriter {
             let header = *batch.header();
 
             let damage = |reason| FileDamage { file: path.clone(), position, offset: Some(sequence.next), reason };
-            let mut after = *sequence;
-            after.check_and_advance(&header).map_err(|error| damage(error.to_string()))?;
-            // The checksum does not cover the epoch.
+            let mut advanced = *sequence;
+            advanced.check_and_advance(&header).map_err(|error| damage(error.to_string()))?;
+            // The checksum does not cover the epoch, so compare it with the epoch that is known for this offset.
             let epoch = kept.epochs.epoch_before(header.base_offset.plus(1));
             if epoch != Some(header.epoch) {
                 let epoch = match epoch {
@@ -222,7 +224,7 @@ impl SegmentWriter {
                 return Err(damage(reason).into());
             }
 
-            *sequence = after;
+            *sequence = advanced;
             segment.note(&header);
             self.observe(&header);
             self.end = sequence.next;
@@ -269,7 +271,7 @@ impl SegmentWriter {
     /// Removes the start times of epochs that are no longer in the log.
     fn forget_epochs(&mut self) {
         let epochs = self.epochs.as_slice();
-        self.epoch_start_times.retain(|began, _| epochs.iter().any(|(epoch, _)| epoch == began));
+        self.epoch_start_times.retain(|known_epoch, _| epochs.iter().any(|(epoch, _)| epoch == known_epoch));
     }
 
     /// The first offset of the log (inclusive).
@@ -291,10 +293,10 @@ impl SegmentWriter {
     /// After an error the log may have a torn end and must not be written to again.
     pub fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> DiskResult<()> {
         debug_assert_eq!(header.base_offset, self.end, "batches are appended without gaps");
-        let full = self.segments.with(|segments| {
+        let needs_new_segment = self.segments.with(|segments| {
             segments.back().is_none_or(|last| last.size > 0 && last.size + header.size as u64 > self.segment_bytes)
         });
-        if full {
+        if needs_new_segment {
             self.roll()?;
         }
         self.segments.with(|segments| {
@@ -336,13 +338,15 @@ impl SegmentWriter {
         TruncationPoint { end: self.end }
     }
 
-    /// Cuts everything that was appended since `mark`. None of it was announced to readers.
+    /// Truncates everything that was appended since `mark`. None of it may have been announced to readers yet.
     pub fn cut_back(&mut self, mark: TruncationPoint) -> Result<(), LogError> {
         while self.segments.with(|segments| segments.back().is_some_and(|last| last.base >= mark.end)) {
             if let Some(segment) = self.segments.with(VecDeque::pop_back) {
                 self.disk.remove(segment.file.path())?;
             }
         }
+        // In the segment that is now the last, find the byte position at which `mark` lies, and truncate the file
+        // there.
         if let Some((path, position)) = mark.end.0.checked_sub(1).and_then(|last| self.segments.locate(Offset(last))) {
             let mut reader = BatchReader::open(&path, position)?;
             let mut size = position;

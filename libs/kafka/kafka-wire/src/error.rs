@@ -60,8 +60,8 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
-/// How long to leave a broker alone that has refused this many requests in a row. The pause grows from 5 s to 5 min, because repeated
-/// logins with wrong credentials may lock an account.
+/// How long to wait before retrying a broker that has refused `count` requests in a row. The pause grows from 5 s to 5
+/// min, because repeated logins with wrong credentials may lock an account.
 pub fn pause_after_refusals(count: u32) -> Duration {
     REFUSED_PAUSE.saturating_mul(2_u32.saturating_pow(count.saturating_sub(1))).min(PAUSE_MAX)
 }
@@ -79,7 +79,7 @@ impl RetryBackoff {
         self.refusals = 0;
     }
 
-    /// The pause after `trouble`. A refusal still counts if the broker was unreachable for a while.
+    /// The pause after `trouble`. A transient error does not reset the number of refusals; only a success does.
     pub fn pause_after(&mut self, trouble: &ChannelError) -> Duration {
         match trouble {
             ChannelError::Transient(_) => PAUSE,

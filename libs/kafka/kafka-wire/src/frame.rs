@@ -13,7 +13,7 @@ use crate::error::ConnectionError;
 /// largest request to a controller moves about ten thousand partitions.
 pub const REQUEST_BYTES_MAX: usize = 2 << 20;
 
-/// How long the beginning of a request may take after its first byte, and how long the rest may take.
+/// The time limit for the length and API key of a request, from its first byte. The rest gets the same time again.
 const REQUEST_WITHIN: Duration = Duration::from_secs(30);
 
 /// Memory is allocated in steps of this size, so that a client gets none by merely announcing a large request.
@@ -46,7 +46,7 @@ pub(crate) fn encode_frame(
     Ok(frame.freeze())
 }
 
-/// The beginning of a frame: enough to decide whether the rest may take memory now.
+/// The beginning of a frame, which is enough to decide whether memory for the rest may be allocated now.
 pub(crate) struct FrameStart {
     /// The size of the frame without its length, in bytes.
     pub(crate) length: usize,
@@ -70,9 +70,9 @@ impl FrameStart {
         };
         let start = async {
             stream.read_exact(&mut length[1..]).await.map_err(classify_read_error)?;
-            let said = i32::from_be_bytes(length);
-            let length = usize::try_from(said).ok().filter(|length| *length <= REQUEST_BYTES_MAX);
-            let length = length.ok_or(FrameError::Length(said))?;
+            let announced = i32::from_be_bytes(length);
+            let length = usize::try_from(announced).ok().filter(|length| *length <= REQUEST_BYTES_MAX);
+            let length = length.ok_or(FrameError::Length(announced))?;
             let mut key = BytesMut::zeroed(length.min(2));
             stream.read_exact(&mut key).await.map_err(classify_read_error)?;
             Ok(Some(Self { length, key }))

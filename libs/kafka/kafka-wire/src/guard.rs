@@ -5,8 +5,8 @@
 //! exceeds the rest of the request, so a larger varint is refused ([`CheckedBytes`]). In older versions a length looks like
 //! any other number; these are decoded twice, first with all numbers limited ([`CappedLengths`]).
 //!
-//! Even valid data takes memory: a resource of four bytes needs a hundred once it is decoded. So the fields are counted
-//! ([`FieldBudget`]).
+//! Even valid data can take a lot of memory: a resource of four bytes needs a hundred once it is decoded. So the number
+//! of fields is limited too ([`FieldBudget`]).
 
 use std::ops::Range;
 
@@ -22,12 +22,12 @@ const FLEXIBLE_HEADER: i16 = 2;
 /// Tags may be numbers larger than the rest of the request. Kafka's tags are small.
 const TAG_MAX: u64 = 1024;
 
-/// The most fields with a counted length or value in a request, inclusive. Changes to the ISRs of 38,000 partitions,
-/// which is what fits into a request, have 200,000.
+/// The most fields that a request may have (inclusive), where lengths and some other numbers count as fields. A request
+/// of the maximum size holds ISR changes for 38,000 partitions, which is 200,000 fields.
 pub(crate) const FIELDS_MAX: u32 = 1 << 18;
 
-/// Decodes the body of a request, with at most [`FIELDS_MAX`] fields. Bytes after its end are ignored, as by Kafka. librdkafka
-/// sends one, for example in AlterUserScramCredentials.
+/// Decodes the body of a request, with at most [`FIELDS_MAX`] fields. Trailing bytes are ignored, as in Kafka, because
+/// librdkafka sends an extra byte in some requests, such as AlterUserScramCredentials.
 pub(crate) fn decode_request<R: Decodable + HeaderVersion>(body: Bytes, version: i16) -> Result<R, ConnectionError> {
     decode(body, version, R::header_version(version) >= FLEXIBLE_HEADER, FIELDS_MAX)
 }
@@ -83,6 +83,7 @@ impl FieldBudget {
 pub(crate) struct CheckedBytes {
     bytes: Bytes,
     fields: FieldBudget,
+    /// The value so far of the varint that is being read, and the bit position of its next seven bits.
     varint: u64,
     shift: u32,
 }
@@ -178,8 +179,8 @@ impl Buf for CappedLengths {
 
     fn try_get_i32(&mut self) -> Result<i32, TryGetError> {
         self.fields.count(self.bytes.remaining())?;
-        let said = self.bytes.try_get_i32()?;
-        Ok(said.min(i32::try_from(self.bytes.remaining() + 1).unwrap_or(i32::MAX)))
+        let number = self.bytes.try_get_i32()?;
+        Ok(number.min(i32::try_from(self.bytes.remaining() + 1).unwrap_or(i32::MAX)))
     }
 }
 

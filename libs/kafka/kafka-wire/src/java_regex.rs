@@ -2,31 +2,31 @@
 
 use regex_lite::{Captures, Regex};
 
-/// Java's `replaceAll`, which also replaces an empty match right after another one, or without `all` its
-/// `replaceFirst`. `None` if Java would fail.
+/// Does what Java's `replaceAll` does, or `replaceFirst` if `all` is false. Unlike the `regex` crate, Java also
+/// replaces an empty match that directly follows another match. Returns `None` where Java would throw an exception.
 pub(crate) fn replaced(text: &str, pattern: &Regex, replacement: &str, all: bool) -> Option<String> {
     let mut name = String::new();
-    let mut copied = 0;
-    let mut from = 0;
-    while from <= text.len()
-        && let Some(captures) = pattern.captures_at(text, from)
+    let mut copied_up_to = 0;
+    let mut search_from = 0;
+    while search_from <= text.len()
+        && let Some(captures) = pattern.captures_at(text, search_from)
     {
         let found = captures.get(0)?;
-        name.push_str(&text[copied..found.start()]);
+        name.push_str(&text[copied_up_to..found.start()]);
         expand(&mut name, replacement, &captures)?;
-        copied = found.end();
+        copied_up_to = found.end();
         if !all {
             break;
         }
-        let next = text[found.end()..].chars().next().map_or(1, char::len_utf8);
-        from = if found.is_empty() { found.end() + next } else { found.end() };
+        let next_char_len = text[found.end()..].chars().next().map_or(1, char::len_utf8);
+        search_from = if found.is_empty() { found.end() + next_char_len } else { found.end() };
     }
-    name.push_str(&text[copied..]);
+    name.push_str(&text[copied_up_to..]);
     Some(name)
 }
 
-/// Adds a replacement: `$1` stands for a group, and a backslash for the character after it. Kafka takes a group that the
-/// pattern does not have for text, unless it has none at all.
+/// Appends `replacement` to `name`. `$1` stands for a group, and a backslash escapes the next character. As in Kafka, a
+/// reference to a group that the pattern lacks is literal text, but it is an error if the pattern has no groups at all.
 fn expand(name: &mut String, replacement: &str, captures: &Captures<'_>) -> Option<()> {
     let groups = captures.len() - 1;
     let mut rest = replacement.chars().peekable();
@@ -44,6 +44,7 @@ fn expand(name: &mut String, replacement: &str, captures: &Captures<'_>) -> Opti
                     continue;
                 }
                 rest.next();
+                // Further digits belong to the number only as long as the pattern has such a group.
                 while let Some(longer) = rest.peek().and_then(digit).map(|digit| group * 10 + digit) {
                     if longer > groups {
                         break;

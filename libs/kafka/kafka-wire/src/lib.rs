@@ -1,10 +1,11 @@
-//! Kafka's protocol on both ends of a connection. It knows nothing of a migration, and decides no request.
+//! Kafka's protocol on both ends of a connection. This crate knows nothing about migrations, and leaves the handling of
+//! requests to its callers.
 //!
 //! - [`server`] accepts connections, logs their users in, and passes decoded requests to a handler.
 //! - [`client`] connects to a broker, with the security that its listener requires.
 //! - [`settings`] reads the security of both ends from Kafka's configuration files.
 //! - [`kerberos`] has both sides of SASL GSSAPI (feature `kerberos`).
-//! - [`network`] is the port through which connections are opened and accepted.
+//! - [`network`] has the traits through which connections are opened and accepted.
 //!
 //! TLS needs the feature `tls`. Every message is decoded through `guard`, because kafka-protocol reserves as much memory
 //! as an array claims to need.

@@ -1,4 +1,4 @@
-//! The port through which a controller reaches brokers and is reached by them.
+//! The network as a trait: how a controller connects to brokers, and accepts their connections.
 
 use std::fmt::Debug;
 use std::io;
@@ -19,7 +19,8 @@ pub trait NetworkTransport: Debug + Send + Sync {
     /// Opens a connection. There is no time limit.
     ///
     /// # Errors
-    /// `ConnectionRefused` only if the machine says that no process listens there, because a broker then counts as down.
+    /// Return `ConnectionRefused` only if the remote machine reports that no process listens on that port, because the
+    /// caller then considers the broker to be down.
     async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>>;
 
     /// Listens at `address` (`host:port`; port 0 for any free port), until the result is dropped.
@@ -38,7 +39,7 @@ pub trait NetworkListener: Send {
     /// The system does not report it.
     fn address(&self) -> io::Result<SocketAddr>;
 
-    /// The next connection, and where it comes from. None is lost if the future is dropped.
+    /// The next connection, and its remote address. This is cancel-safe: dropping the future loses no connection.
     ///
     /// # Errors
     /// For example, the process has too many open files. A later call may succeed.

@@ -22,20 +22,21 @@ pub fn unusable(file: &Path, reason: impl Display) -> Error {
 /// The certificates in a file, in their order; at least one.
 ///
 /// # Errors
-/// See the crate.
+/// `Invalid`: the file can't be read, is malformed, or has no certificate.
 pub fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let found = CertificateDer::pem_file_iter(file).map_err(|error| unusable(file, error))?;
-    let found = found.collect::<std::result::Result<Vec<_>, _>>().map_err(|error| unusable(file, error))?;
-    if found.is_empty() {
+    let certificates = CertificateDer::pem_file_iter(file).map_err(|error| unusable(file, error))?;
+    let certificates =
+        certificates.collect::<std::result::Result<Vec<_>, _>>().map_err(|error| unusable(file, error))?;
+    if certificates.is_empty() {
         return Err(unusable(file, "there is no certificate in it"));
     }
-    Ok(found)
+    Ok(certificates)
 }
 
 /// The authorities in a file. Certificates that one of them has signed are trusted.
 ///
 /// # Errors
-/// See the crate.
+/// `Invalid`: the file can't be read, or has no certificate, or one that can't serve as an authority.
 pub fn read_authorities(file: &Path) -> Result<Arc<RootCertStore>> {
     let mut roots = RootCertStore::empty();
     for authority in read_certificates(file)? {
@@ -47,7 +48,7 @@ pub fn read_authorities(file: &Path) -> Result<Arc<RootCertStore>> {
 /// The private key in a file. It must not be encrypted.
 ///
 /// # Errors
-/// See the crate.
+/// `Invalid`: the file can't be read, or has no private key that is usable.
 pub fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>> {
     PrivateKeyDer::from_pem_file(file).map_err(|error| {
         let encrypted = std::fs::read(file).is_ok_and(|bytes| {
@@ -101,7 +102,7 @@ impl<T: Clone> ReloadingValue<T> {
     /// Reads the files for the first time.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// Any error that `read` returns.
     pub fn new(files: Vec<PathBuf>, read: impl Fn() -> Result<T> + Send + Sync + 'static) -> Result<Self> {
         let stamps = stamps(&files);
         let present = LoadedValue { value: read()?, stamps, last_checked: Instant::now() };

@@ -23,7 +23,7 @@ fn is_excluded(c: char) -> bool {
     matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..)
 }
 
-/// Why an op must not be sent.
+/// The code with which an op is refused without being sent; `None` if it may be sent.
 pub(crate) fn refusal(op: &ZkOp) -> Option<ZkCode> {
     let path = match op {
         // The number may be the whole name: for example, "/a/" creates "/a/0000000000".

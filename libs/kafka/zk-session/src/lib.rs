@@ -8,9 +8,10 @@
 //! **A [`ZkSession`] is one session over one connection.** When the connection is lost, the object is finished:
 //! requests in flight are answered with [`ZkError::Unknown`] and never sent again, and new requests are refused. The
 //! session itself may still exist in ZooKeeper, and [`ZkSession::resume`] returns a *new* object for it. So a writer
-//! that holds the object can't accidentally write behind a hole: it must notice the loss, find out what was applied,
-//! and continue explicitly. (The underlying crate keeps requests that are issued while it is disconnected and sends
-//! them after it has reconnected, behind requests that were lost. [`real`] never lets it reconnect.)
+//! that holds the object can't accidentally send a write after an earlier one was lost: it must notice the loss, find
+//! out what was applied, and continue explicitly. (The underlying crate keeps requests that are issued while it is
+//! disconnected, and sends them after it has reconnected, although earlier requests were lost. [`real`] never lets it
+//! reconnect.)
 //!
 //! There is one thing that is **not** guaranteed. A request that was answered with `Unknown` may still be applied,
 //! once, at any time until a barrier of the same session (a committed multi, or a `sync`) is answered; and after the
@@ -177,7 +178,7 @@ pub async fn watch_children(session: &Arc<dyn ZkSession>, parent: &str) -> Resul
         match session.watch_children(parent).await {
             Ok((children, watch)) => return Ok((children.names, watch)),
             Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {
-                // Otherwise it was created in between.
+                // If the znode exists by now, it was created between the two requests, so the loop lists it again.
                 if let (None, watch) = session.watch_exists(parent).await? {
                     return Ok((Vec::new(), watch));
                 }

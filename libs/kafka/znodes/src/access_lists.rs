@@ -1,4 +1,4 @@
-//! A summary of the access lists of the znodes, as the rules judge it. `store_zk::access_lists` reads it.
+//! A summary of the znodes' ACLs, as input for the rules in `checks`. `store_zk::access_lists` reads it from ZooKeeper.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,7 +24,7 @@ impl fmt::Display for ZnodeGroup {
 /// A summary of the access lists of all znodes that controllers write.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccessLists {
-    /// The znodes that this client may not write, by the identity that may, for example `sasl:kafka`.
+    /// The znodes that our client may not write, grouped by the identity that may write them, for example `sasl:kafka`.
     pub locked: BTreeMap<String, ZnodeGroup>,
     /// The znodes that only an authenticated identity may write, as brokers create them with `zookeeper.set.acl`.
     pub owned: Option<ZnodeGroup>,

@@ -37,7 +37,7 @@ pub fn how_to_verify(settings: &[&str]) -> String {
 pub struct SettingMismatch<B> {
     /// The setting's name.
     pub setting: &'static str,
-    /// The row of the table.
+    /// What is wrong with it.
     pub kind: MismatchKind,
     /// The brokers' values for display, each with the brokers that have it; the most common one is first.
     pub brokers: Vec<(String, Vec<B>)>,
@@ -112,20 +112,21 @@ fn compare_setting<B: Clone>(
     let theirs = &groups.iter().find(|group| group.value.normalized.is_some()).or(groups.first())?.value;
     let is_overridden = brokers.iter().any(|(_, broker)| broker.overrides_cluster_default(setting));
     let any_hidden = groups.iter().any(|group| group.value.normalized.is_none()) || ours.normalized.is_none();
+    // The fix for a mismatch that can't be removed: set `value`, and accept the difference by name.
     let with_acceptance = |value: &SettingValue<'_>| {
         vec![choose_fix(setting, value, &ours), ConfigFix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
     };
 
-    let set = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
-    let (kind, fixes) = match set {
+    let explicit = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
+    let (kind, fixes) = match explicit {
         Some(class) if setting.role == SettingOwner::Plugin => (MismatchKind::Unloadable, with_acceptance(class)),
         _ if setting.name == SUPER_USERS => match fix_super_users(&groups, &ours) {
             Some(fix) => (MismatchKind::Differs, vec![fix]),
             None if any_hidden => (MismatchKind::Unverified, Vec::new()),
             None => return None,
         },
-        Some(set) if is_overridden || disagree(&groups) => {
-            let proposed = if setting.default.is_empty() { set } else { theirs };
+        Some(explicit) if is_overridden || disagree(&groups) => {
+            let proposed = if setting.default.is_empty() { explicit } else { theirs };
             (MismatchKind::BrokersDisagree, with_acceptance(proposed))
         }
         _ if differs(setting, theirs, &ours) => (MismatchKind::Differs, vec![choose_fix(setting, theirs, &ours)]),
@@ -138,15 +139,17 @@ fn compare_setting<B: Clone>(
     Some(SettingMismatch { setting: setting.name, kind, brokers, controllers: shown(&ours), fixes })
 }
 
-/// Whether this broker's value of the setting has any effect.
+/// Whether this broker's value of the setting is to be compared at all.
 fn applies(setting: &ComparedSetting, broker: &ClusterSettings, controllers: &ClusterSettings) -> bool {
     if [AUTHORIZER, SUPER_USERS, ALLOW_EVERYONE].contains(&setting.name) {
         let Some(authorizer) = SETTINGS.iter().find(|other| other.name == AUTHORIZER) else { return true };
+        // An empty `authorizer.class.name` in the controllers' file switches authorization off on purpose.
         let is_declined = controllers.value(authorizer).written == Some("");
         let has_authorizer = broker.value(authorizer).normalized.is_none_or(|class| !class.is_empty());
         return !is_declined && (has_authorizer || setting.name == AUTHORIZER);
     }
-    // The restart into KRaft mode drops or raises what Kafka 4 refuses, and so does the hand-over.
+    // If Kafka 4 refuses the controllers' value, a broker in KRaft mode is expected to differ: its restart has removed
+    // or raised that value, and the hand-over will do the same for the controllers.
     let ours = controllers.value(setting).normalized.unwrap_or_default();
     !(broker.is_in_kraft_mode && advice(setting.name, &ours).is_some())
 }
@@ -159,7 +162,8 @@ fn group_by_value<'a, B: Clone>(
     let mut groups = BTreeMap::new();
     for (id, broker) in brokers {
         let value = broker.value(setting);
-        // The controllers can't see that a hidden value is the default, so `check` must not rely on that either.
+        // A hidden setting that is set to its default value gets a group of its own. The controllers can't see that it
+        // equals the default, so `check` must not rely on that either.
         let is_explicit = setting.role == SettingOwner::Hidden && value.key.is_some();
         let group = groups.entry((value.normalized.clone(), is_explicit));
         group.or_insert_with(|| BrokerGroup { value, brokers: Vec::new() }).brokers.push(id.clone());
@@ -169,24 +173,27 @@ fn group_by_value<'a, B: Clone>(
     groups
 }
 
-/// A hidden value may equal any other that is set.
+/// Whether the brokers certainly have different values. A hidden value may equal any other value that is set
+/// explicitly.
 fn disagree<B>(groups: &[BrokerGroup<'_, B>]) -> bool {
     let known = groups.iter().filter(|group| group.value.normalized.is_some()).count();
     known > 1 || (groups.len() > 1 && groups.iter().any(|group| group.value.key.is_none()))
 }
 
+/// Whether the controllers' value certainly differs from the brokers', or they lack a setting that the brokers hide.
 fn differs(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> bool {
     let may_be_hidden = setting.role == SettingOwner::Hidden || theirs.normalized.is_none();
     let is_missing = may_be_hidden && theirs.key.is_some() && ours.key.is_none();
     is_missing || matches!((&theirs.normalized, &ours.normalized), (Some(theirs), Some(ours)) if theirs != ours)
 }
 
-/// How the controllers get the value `theirs`. The line is spelled as in the brokers' files, unless the controllers
-/// have a synonym that would override it.
+/// The change that gives the controllers the brokers' value, `theirs`. The line is spelled as in the brokers' files,
+/// unless the controllers' file has a synonym that would take precedence over it.
 fn choose_fix(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> ConfigFix {
     let rank =
         |key: Option<&str>| setting.keys.iter().position(|candidate| Some(*candidate) == key).unwrap_or(usize::MAX);
     match (theirs.key, theirs.written, theirs.normalized.as_deref()) {
+        // The brokers have no value, but the controllers have one.
         (None, _, Some("")) | (Some(_), Some(""), _) if ours.key.is_some() => {
             ConfigFix::Remove(ours.key.unwrap_or(setting.name))
         }

@@ -29,7 +29,7 @@ pub(super) static SETTINGS: LazyLock<Vec<ComparedSetting>> = LazyLock::new(|| {
     let all = roles().filter(|row| row.role.is_compared()).map(|row| ComparedSetting::named(row.name, row.role));
     let all: Vec<ComparedSetting> = all.collect();
     let synonyms = all.iter().flat_map(|setting| setting.keys.iter().skip(1)).copied();
-    // Topics have a config of their own for this one.
+    // This key is a fallback for others, but remains a setting of its own, because there is a topic config for it.
     let synonyms: BTreeSet<&str> = synonyms.filter(|key| *key != TIMESTAMP_DIFFERENCE).collect();
     all.into_iter().filter(|setting| !synonyms.contains(setting.name)).collect()
 });
@@ -131,10 +131,12 @@ type SettingEntries = BTreeMap<&'static str, Option<String>>;
 /// alike, and the values below them apply again as soon as they are deleted.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
-    /// The static values, and the overrides of those by which a controller decides.
+    /// The static values, replaced by this broker's dynamic overrides for settings that a controller acts on.
     entries: SettingEntries,
+    /// The keys in `entries` whose value is a dynamic override.
     overrides: BTreeSet<&'static str>,
     cluster_defaults: SettingEntries,
+    /// The settings for which the operator has accepted a difference.
     accepted: BTreeSet<String>,
     pub(super) is_in_kraft_mode: bool,
 }
@@ -147,7 +149,7 @@ impl fmt::Debug for ClusterSettings {
 }
 
 impl ClusterSettings {
-    /// Picks them from the settings in a file. A reference that was not resolved counts as a hidden value.
+    /// Picks the compared settings from those in a file. A reference that was not resolved counts as a hidden value.
     pub fn of_file<'a>(file: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let entry = |(key, value): (&'a str, &'a str)| {
             let known_value = if has_reference(value) { None } else { Some(value) };
@@ -156,7 +158,8 @@ impl ClusterSettings {
         Self::of_broker(file.into_iter().map(entry))
     }
 
-    /// Picks them from what a running broker reports: each key with its value, unless that is hidden, and its origin.
+    /// Picks the compared settings from what a running broker reports: each key, its value unless that is hidden, and
+    /// its origin.
     pub fn of_broker<'a>(reported: impl IntoIterator<Item = (&'a str, Option<&'a str>, SettingOrigin)>) -> Self {
         let mut settings = Self::default();
         for (key, value, origin) in reported {
@@ -167,7 +170,9 @@ impl ClusterSettings {
             {
                 settings.accepted.insert(name.to_owned());
             }
-            settings.is_in_kraft_mode |= key == "process.roles" && value.is_some_and(|roles| !roles.is_empty());
+            if key == "process.roles" && value.is_some_and(|roles| !roles.is_empty()) {
+                settings.is_in_kraft_mode = true;
+            }
             let Some(key) = SETTINGS.iter().flat_map(|setting| &setting.keys).copied().find(|known| *known == key)
             else {
                 continue;
@@ -177,7 +182,8 @@ impl ClusterSettings {
                 SettingOrigin::Static if settings.overrides.contains(key) => {}
                 SettingOrigin::Static => drop(settings.entries.insert(key, value)),
                 SettingOrigin::ClusterDefault => drop(settings.cluster_defaults.insert(key, value)),
-                // An override of a mere topic default stays in the metadata, and the broker keeps applying it.
+                // An override of a default for topics is ignored, because it stays in the metadata and the broker keeps
+                // applying it.
                 SettingOrigin::BrokerOverride if role_of(key) == Some(SettingOwner::TopicDefault) => {}
                 SettingOrigin::BrokerOverride => {
                     settings.overrides.insert(key);
@@ -188,7 +194,7 @@ impl ClusterSettings {
         settings
     }
 
-    /// The same, with the values that a broker hides taken from its `file`.
+    /// Fills in the values that a running broker hides from its `file`.
     #[must_use]
     pub fn revealed_by(mut self, file: &Self) -> Self {
         for (key, value) in self.entries.iter_mut().filter(|(_, value)| value.is_none()) {
@@ -219,8 +225,8 @@ impl ClusterSettings {
         self
     }
 
-    /// The normalized values that are not the default, by name, for the comparison between controllers. Of a secret it
-    /// says only that it is set.
+    /// The normalized values that differ from the default, by name, for the comparison between controllers. For a
+    /// secret, the summary only shows that it is set.
     pub fn summary(&self) -> BTreeMap<String, String> {
         let mut summary = BTreeMap::new();
         for setting in SETTINGS.iter() {

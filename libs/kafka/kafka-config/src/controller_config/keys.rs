@@ -1,4 +1,4 @@
-//! The keys that place a controller in its cluster: Kafka's where Kafka has one, and otherwise ours.
+//! The keys of a controller's configuration file. We use Kafka's key wherever Kafka has one.
 
 /// The beginning of every key that Kafka does not have.
 pub const OUR_PREFIX: &str = "zk2kraft.";
@@ -11,8 +11,8 @@ pub const NODE_ID: &str = "node.id";
 pub const LOG_DIRS: &str = "log.dirs";
 /// Takes precedence over [`LOG_DIRS`], as in Kafka.
 pub const METADATA_LOG_DIR: &str = "metadata.log.dir";
-/// Where the controller listens for brokers in KRaft mode or with migration settings: `NAME://HOST:PORT`. Further entries are for
-/// relays that don't listen at the address which they advertise.
+/// Where the controller listens for brokers in KRaft mode or with migration settings: `NAME://HOST:PORT`. Further
+/// entries are for relays that bind a different address than they advertise.
 pub const LISTENERS: &str = "listeners";
 /// The name of that listener.
 pub const LISTENER_NAMES: &str = "controller.listener.names";
@@ -53,14 +53,15 @@ pub(crate) const DELETED_TOPICS_SHARE: &str = "zk2kraft.max.deleted.topics.share
 pub const BROKER_FILE: &str = "zk2kraft.brokers.config";
 /// The brokers' `inter.broker.protocol.version`.
 pub const BROKER_PROTOCOL_VERSION: &str = "zk2kraft.brokers.inter.broker.protocol.version";
-/// With a Java class for rights or names: the users who may change all metadata, separated by semicolons.
+/// If the brokers have a custom authorizer or principal builder: the users who may change all metadata, separated by
+/// semicolons.
 pub const ADMIN_USERS: &str = "zk2kraft.admin.users";
-/// Likewise, the users as which brokers on ZooKeeper log in.
+/// In the same case: the users as which brokers in ZooKeeper mode log in.
 pub const BROKER_USERS: &str = "zk2kraft.broker.users";
-/// `true` accepts that only those users are served.
+/// Set to `true` to accept that only [`ADMIN_USERS`] and [`BROKER_USERS`] are served.
 pub const NAMED_USERS_ONLY: &str = "zk2kraft.named.users.only";
 
-/// Our keys, except for those that only have a prefix in common.
+/// All of our keys, except for the families that consist of a prefix and a name, such as `zk2kraft.relay.*`.
 pub(crate) const OURS: [&str; 17] = [
     ADMIN_USERS,
     BROKER_USERS,

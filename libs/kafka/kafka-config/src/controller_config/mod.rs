@@ -21,8 +21,8 @@ pub use self::quorum::{PeerProtocol, QuorumConfig};
 pub use crate::broker_config::BROKER_SESSION_DEFAULT;
 use crate::{ConfigError, Properties, QuorumVoters, parse_host_port};
 
-/// The least and the most heap in MiB that a controller gets. Each partition adds 12 KiB: with 200,000 of them a
-/// controller has used 3.1 GiB in all (`docs/evidence/proof.md`).
+/// The lower and upper bound for a controller's heap size, in MiB. Each partition adds 12 KiB: with 200,000 partitions
+/// a controller has used 3.1 GiB in total (`docs/evidence/proof.md`).
 pub fn size_controller_heap(partitions: u64) -> RangeInclusive<u64> {
     let metadata = partitions * 12 / 1024;
     256 + metadata..=1024 + metadata
@@ -62,7 +62,7 @@ impl ControllerConfig {
     pub fn of(written: Properties) -> Result<Self, ConfigError> {
         let mut quorum = QuorumConfig::of(written)?;
         let properties = &quorum.properties;
-        // With a broker's file it would write into the broker's log directory.
+        // Refuse a broker's file, because the controller would write into the broker's log directory.
         if properties.get("broker.id").is_some() {
             return Err(invalid("broker.id", "this is a broker's file; a controller needs one of its own"));
         }
@@ -104,10 +104,12 @@ impl ControllerConfig {
         Ok(config)
     }
 
-    /// Brokers must know every controller, because any of them may become the leader.
+    /// Checks that each list of advertised addresses names exactly the quorum's members, because any may become the
+    /// leader.
     fn check_members(&self) -> Result<(), ConfigError> {
         let known = match (&self.quorum.peers, &self.peer_listener) {
-            // It waits to be added, and has been told about the others only as brokers see them.
+            // This controller is waiting to be added to a quorum, so its file lists the others only in
+            // `controller.quorum.voters`.
             (None, Some(_)) => self.quorum.voters.as_ref(),
             (peers, _) => peers.as_ref(),
         };

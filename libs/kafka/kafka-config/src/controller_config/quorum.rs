@@ -41,17 +41,17 @@ pub struct QuorumConfig {
     pub properties: Properties,
     /// The name of the controllers' own listener, in upper case.
     pub listener_name: String,
-    /// Their addresses at that listener.
+    /// The controllers' addresses at that listener.
     pub voters: Option<QuorumVoters>,
     /// The listener between brokers, in upper case; `None` if the file does not name it.
     pub named_inter_broker_listener: Option<String>,
-    /// Their addresses in place of the brokers' listeners, by name in upper case. It has the listener between brokers, or is empty,
-    /// and then the brokers need migration settings.
+    /// The controllers' relay addresses, by the name of the brokers' listener in upper case. Unless it is empty, it
+    /// includes the inter-broker listener. If it is empty, the brokers need migration settings.
     pub relays: BTreeMap<String, QuorumVoters>,
-    /// The addresses in `listeners`, by name in upper case: that of their own listener, and those of relays. They are this file's
-    /// own, and stand for those of the other controllers.
+    /// The addresses in `listeners`, by name in upper case: those of the controllers' own listener and of the relays.
+    /// They belong to the controller of this file, and are taken as representative of the others.
     pub bound_addresses: BTreeMap<String, String>,
-    /// Their addresses for each other.
+    /// The addresses at which the controllers reach each other.
     pub peers: Option<QuorumVoters>,
     /// How those connections are secured.
     pub peer_protocol: PeerProtocol,
@@ -126,13 +126,13 @@ impl QuorumConfig {
 
     /// Refuses relays and listeners that don't fit together.
     fn check_listeners(&self) -> Result<(), ConfigError> {
-        let between = self.inter_broker_listener();
+        let inter_broker = self.inter_broker_listener();
         if let Some(other) = self.relays.keys().next()
-            && !self.relays.contains_key(between)
+            && !self.relays.contains_key(inter_broker)
         {
             let why = format!(
-                "brokers look for their controller at {between}: set {} too, or name their listener in {}",
-                keys::relay(between),
+                "brokers look for their controller at {inter_broker}: set {} too, or name their listener in {}",
+                keys::relay(inter_broker),
                 keys::INTER_BROKER_LISTENER
             );
             return Err(invalid(&keys::relay(other), why));
@@ -179,7 +179,7 @@ impl QuorumConfig {
         own.chain(self.relays.iter().map(|(listener, voters)| (keys::relay(listener), voters)))
     }
 
-    /// Refuses addresses that one can listen at, but not connect to.
+    /// Refuses wildcard addresses such as 0.0.0.0, which can be bound, but not connected to.
     pub(super) fn check_addresses(&self) -> Result<(), ConfigError> {
         let is_unspecified = |address: &str| {
             split_address(address).is_some_and(|(host, _)| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()))
@@ -196,7 +196,8 @@ impl QuorumConfig {
     }
 }
 
-/// Kafka ignores a key that it does not know. One of ours that is mistyped could leave a port without TLS.
+/// Refuses unknown keys that begin with `zk2kraft.`. Kafka would ignore them, but a typo could leave a port without
+/// TLS.
 fn refuse_unknown_keys(properties: &Properties) -> Result<(), ConfigError> {
     let is_known = |key: &str| {
         keys::OURS.contains(&key)
@@ -222,7 +223,7 @@ fn read_relays(properties: &Properties) -> Result<BTreeMap<String, QuorumVoters>
     Ok(relays)
 }
 
-/// Entries of the form `NAME://HOST:PORT`. Without a host it is that of all interfaces, as in Kafka.
+/// Parses entries of the form `NAME://HOST:PORT`. An empty host means all interfaces, as in Kafka.
 fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut listeners = BTreeMap::new();
     for entry in text.split(',').map(str::trim) {

@@ -74,7 +74,7 @@ impl<'a> InheritedConfigs<'a> {
 /// Converts a broker's hours or minutes to the milliseconds that topics use. A value that is not a number counts as 0
 /// (`ConfigSynonym`).
 pub(crate) fn convert_to_millis<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
-    let minutes = if name.ends_with(".hours") {
+    let minutes_per_unit = if name.ends_with(".hours") {
         60
     } else if name.ends_with(".minutes") {
         1
@@ -82,7 +82,7 @@ pub(crate) fn convert_to_millis<'a>(name: &str, value: &'a str) -> Cow<'a, str> 
         return Cow::Borrowed(value);
     };
     let number: i32 = value.trim().parse().unwrap_or_default();
-    Cow::Owned((i64::from(number) * minutes * 60_000).to_string())
+    Cow::Owned((i64::from(number) * minutes_per_unit * 60_000).to_string())
 }
 
 #[cfg(test)]

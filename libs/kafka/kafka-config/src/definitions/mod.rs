@@ -143,7 +143,7 @@ impl ConfigDefs {
         self.get(of_mechanism.unwrap_or(base))
     }
 
-    /// Whether a client may set this config to this value, as far as a single config shows. For topics,
+    /// Whether a client may set this config to this value, judged without the resource's other configs. For topics,
     /// [`check_topic_configs`] must check the whole change as well.
     ///
     /// # Errors

@@ -159,19 +159,19 @@ struct RetentionLimits {
 
 impl RetentionLimits {
     fn of(topic: &EffectiveConfigs<'_>, unit: &'static str) -> Self {
-        let whole = topic.integer(&format!("retention.{unit}"));
+        let total = topic.integer(&format!("retention.{unit}"));
         // For milliseconds, brokers take any negative number as "unlimited" (`KafkaConfig.logRetentionTimeMillis`).
-        let whole = if unit == "ms" { whole.max(UNBOUNDED) } else { whole };
-        Self { unit, total: whole, local: topic.integer(&format!("local.retention.{unit}")) }
+        let total = if unit == "ms" { total.max(UNBOUNDED) } else { total };
+        Self { unit, total, local: topic.integer(&format!("local.retention.{unit}")) }
     }
 
-    /// Brokers can't keep more than the total.
+    /// Checks that the local retention does not exceed the total one. `is_bounded` is false if the total is unlimited.
     fn check_local(&self, is_bounded: bool) -> Result<(), ConfigRefusal> {
-        let Self { unit, total: whole, local } = self;
-        let is_more = *local == UNBOUNDED || local > whole;
+        let Self { unit, total, local } = self;
+        let is_more = *local == UNBOUNDED || local > total;
         if is_bounded && *local != SAME_AS_TOTAL_RETENTION && is_more {
             return refuse_conflict(
-                format!("local.retention.{unit} is {local}, which is more than retention.{unit}, which is {whole}"),
+                format!("local.retention.{unit} is {local}, which is more than retention.{unit}, which is {total}"),
                 "lower the first or raise the second; a local retention of -2 follows the other, and -1 has no bound",
             );
         }
@@ -180,10 +180,10 @@ impl RetentionLimits {
 
     /// If nothing is copied to remote storage any longer, what brokers keep is all there is.
     fn check_local_equals_total(&self) -> Result<(), ConfigRefusal> {
-        let Self { unit, total: whole, local } = self;
-        if *local != SAME_AS_TOTAL_RETENTION && local != whole {
+        let Self { unit, total, local } = self;
+        if *local != SAME_AS_TOTAL_RETENTION && local != total {
             return refuse_conflict(
-                format!("{COPY_DISABLE} is true, local.retention.{unit} is {local}, and retention.{unit} is {whole}"),
+                format!("{COPY_DISABLE} is true, local.retention.{unit} is {local}, and retention.{unit} is {total}"),
                 "set both retentions to the same, because nothing is copied to remote storage any longer",
             );
         }

@@ -108,7 +108,7 @@ impl ConfigValidator {
             (Self::NonEmpty, ParsedValue::Text(text)) => !text.is_empty(),
             (Self::Version(known), ParsedValue::Text(text)) => is_version(known, text),
             (Self::ThrottledReplicas, ParsedValue::List(replicas)) => are_throttled_replicas(replicas),
-            // The table has no such pair: a test checks every default.
+            // No config combines such a validator with such a type; a test checks that with every default.
             _ => false,
         }
     }

@@ -24,13 +24,13 @@ use crate::BrokerConfig;
 /// The dynamic configs that broker `id` must have in its file in KRaft mode, by name. Its own take precedence over those
 /// of all brokers. Values may be passwords.
 pub fn needed_at_start(image: &MetadataImage, id: NodeId) -> BTreeMap<String, String> {
-    let of = |name: String| {
+    let configs_of = |name: String| {
         let resource = ConfigResource { resource_type: ConfigResourceType::Broker, name: name.into() };
         image.config(&resource).into_iter().flatten()
     };
     // Kafka ignores settings of a listener that are set for all brokers (`DynamicBrokerConfig.perBrokerConfigs`).
-    let of_all = of(String::new()).filter(|(name, _)| sets_threads(name));
-    let own = of(id.to_string()).filter(|(name, _)| sets_threads(name) || sets_listeners(name));
+    let of_all = configs_of(String::new()).filter(|(name, _)| sets_threads(name));
+    let own = configs_of(id.to_string()).filter(|(name, _)| sets_threads(name) || sets_listeners(name));
     of_all.chain(own).map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 

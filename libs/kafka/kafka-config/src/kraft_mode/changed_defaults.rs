@@ -110,16 +110,18 @@ impl BrokerConfig {
         }
     }
 
-    /// The reporters that Kafka 3 has loaded; `None` if Kafka 4 loads the same with the list as it is `written`.
+    /// The `metric.reporters` with which Kafka 4 loads the same reporters as Kafka 3 did. Returns `None` if the
+    /// `written` value already does that.
     fn list_reporters(&self, written: Option<&str>) -> Option<String> {
         let has_jmx = self.is_enabled("auto.include.jmx.reporter") != Some(false);
-        match (written.map(str::trim), has_jmx) {
-            (None, true) | (Some(_), false) => None,
-            (None, false) => Some(String::new()),
-            (Some(_), true) if self.get(METRIC_REPORTERS).is_some_and(|list| list.contains(JMX_REPORTER)) => None,
-            (Some(""), true) => Some(JMX_REPORTER.to_owned()),
-            (Some(list), true) => Some(format!("{list},{JMX_REPORTER}")),
+        let Some(written) = written.map(str::trim) else {
+            // Kafka 4's default is the JMX reporter, and only an empty list switches it off.
+            return if has_jmx { None } else { Some(String::new()) };
+        };
+        if !has_jmx || self.get(METRIC_REPORTERS).is_some_and(|list| list.contains(JMX_REPORTER)) {
+            return None;
         }
+        if written.is_empty() { Some(JMX_REPORTER.to_owned()) } else { Some(format!("{written},{JMX_REPORTER}")) }
     }
 
     fn is_enabled(&self, key: &str) -> Option<bool> {

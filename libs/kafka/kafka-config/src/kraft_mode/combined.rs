@@ -17,7 +17,8 @@ impl BrokerConfig {
     pub fn as_combined_node(&self, id: NodeId, voters: &QuorumVoters) -> Properties {
         let quorum = QuorumAddresses { node_id: id, voters: voters.clone(), data_dir: Default::default() };
         let mut node = self.as_broker(id, &quorum);
-        // The metadata log is in the first of `log.dirs`. Otherwise Kafka would start an empty one there, and treat all replicas as strays.
+        // Without this key, Kafka looks for the metadata log in the first of `log.dirs`, which is where it is. With it,
+        // Kafka would start an empty log, and treat all replicas as strays.
         node.remove(METADATA_LOG_DIR);
         let (listeners, advertised) = self.find_listeners();
         if let Some(advertised) = &advertised {
@@ -27,7 +28,8 @@ impl BrokerConfig {
         if let Some(address) = voters.0.get(&id)
             && let Some((_, port)) = split_address(address)
         {
-            // Kafka advertises `listeners` only while nothing else is named, and refuses to advertise 0.0.0.0.
+            // Set `advertised.listeners` explicitly, because Kafka falls back on `listeners` only while it is unset.
+            // Kafka refuses to advertise 0.0.0.0, so that becomes an empty host.
             let of_broker =
                 advertised.filter(|list| !list.is_empty()).unwrap_or_else(|| listeners.replace("://0.0.0.0:", "://:"));
             node.set("advertised.listeners", of_broker);
@@ -40,7 +42,8 @@ impl BrokerConfig {
         node
     }
 
-    /// `listeners` and `advertised.listeners`. Before Kafka 3.0 a host and a port could stand for each.
+    /// The values of `listeners` and `advertised.listeners`. Before Kafka 3.0, each could be given as a host and a port
+    /// instead.
     fn find_listeners(&self) -> (String, Option<String>) {
         let kept = self.without_zookeeper();
         let (listener, advertised) = derive_listeners(|key| self.get(key));
@@ -68,7 +71,7 @@ impl BrokerConfig {
     }
 }
 
-/// All of these brokers as voters, each at its host and at the first port from 9093 on that no listener has.
+/// Proposes a quorum of all these brokers. Each voter gets its broker's host, and the first free port from 9093 on.
 ///
 /// # Errors
 /// The id of a broker whose host is not known.

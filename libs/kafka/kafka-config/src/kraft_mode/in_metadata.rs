@@ -31,9 +31,11 @@ pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> R
     Ok(())
 }
 
-/// The value that a broker's dynamic config must have instead, if it is a list with an empty or repeated entry. Kafka 4 would ignore it
-/// with only a line in its log (KIP-1161), and so for example delete what `log.cleanup.policy=compact,compact` has kept.
-/// The settings of listeners are left alone, because they are copied into the broker's file without such entries.
+/// If a broker's dynamic config is a list with an empty or repeated entry, returns the list without those entries.
+///
+/// Kafka 4 would ignore such a config, and only log a line (KIP-1161). With `log.cleanup.policy=compact,compact`, for
+/// example, it would then delete messages that compaction has kept. Listener settings are left alone, because they are
+/// cleaned when they are copied into the broker's file.
 pub fn clean_broker_list_value(name: &str, value: &str) -> Option<String> {
     let is_copied = LISTS.contains(&name) || name.starts_with("listener.name.");
     if is_copied {
@@ -63,9 +65,10 @@ impl ConfigChange {
     }
 }
 
-/// The configs that replace a config (itself, others, or none), and what was changed, if anything.
+/// Translates a config for Kafka 4. Returns the configs that replace it (itself, others, or none), and the change, if
+/// any.
 ///
-/// `is_set` returns whether the same resource has another config.
+/// `is_set` says whether the same resource also has the config with a given name.
 pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<ConfigRecord>, Option<ConfigChange>) {
     let kind = ConfigResourceType::from_code(record.resource_type);
     // Dynamic broker configs have the topic configs' names with a prefix.
@@ -91,7 +94,8 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
             (Vec::new(), change(true, "messages are no longer converted to older formats".to_owned()))
         }
         "message.timestamp.difference.max.ms" => {
-            // For each side Kafka uses the old one unless the side's own is set (KIP-937).
+            // Kafka 3 uses this value for the "before" and the "after" limit, unless that limit is set itself
+            // (KIP-937).
             let names = ["before", "after"].map(|side| format!("{prefix}message.timestamp.{side}.max.ms"));
             let names: Vec<String> = names.into_iter().filter(|name| !is_set(name)).collect();
             let what = match names.as_slice() {
@@ -136,15 +140,15 @@ pub fn translate_all_configs(image: &MetadataImage) -> Vec<TranslatedConfig> {
     let mut all = Vec::new();
     for (resource, entries) in image.configs() {
         for (name, value) in &entries.0 {
-            let was = ConfigRecord {
+            let original = ConfigRecord {
                 resource_type: resource.resource_type.code(),
                 resource_name: resource.name.to_string(),
                 name: name.clone(),
                 value: Some(value.clone()),
                 ..ConfigRecord::default()
             };
-            if let (becomes, Some(change)) = translate(was.clone(), |other| entries.0.contains_key(other)) {
-                all.push(TranslatedConfig { original: was, replacements: becomes, change });
+            if let (replacements, Some(change)) = translate(original.clone(), |other| entries.0.contains_key(other)) {
+                all.push(TranslatedConfig { original, replacements, change });
             }
         }
     }

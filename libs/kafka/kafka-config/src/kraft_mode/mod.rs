@@ -4,14 +4,13 @@
 //! - [`changed_defaults`]: settings whose default has changed, and the lines that keep the old one;
 //! - [`BrokerConfig::as_broker`] and [`BrokerConfig::as_controller`]: whole configurations, for a cluster that is
 //!   stopped while it is converted to KRaft; the next two build on them;
-//! - [`BrokerConfig::as_combined_node`]: the same for a broker that becomes a controller too;
+//! - [`BrokerConfig::as_combined_node`]: the configuration of a broker that becomes a controller too;
 //! - [`VoterListener`]: the addresses in the file of any controller of Kafka's;
-//! - [`in_kraft_mode`]: a broker's configuration when controllers are running already and theirs shows how to reach
-//!   them;
-//! - [`BrokerConfig::keep_behaviour_of`]: the lines that stand in for what only old releases do;
+//! - [`in_kraft_mode`]: a broker's configuration for controllers that are already running, derived from their file;
+//! - [`BrokerConfig::keep_behaviour_of`]: the lines that preserve the implicit behaviour of old releases;
 //! - [`needed_at_start`]: dynamic configs that a broker must also have in its file;
 //! - [`find_refusals`]: why a broker would not start with the result;
-//! - [`list_plugins`]: the classes that it needs for that;
+//! - [`list_plugins`]: the Java classes that a broker must be able to load;
 //! - [`in_metadata`]: the configs of topics and brokers in the metadata.
 
 mod at_start;
@@ -55,11 +54,11 @@ pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Stan
 /// Kafka's default listeners and their protocols, without the controllers' listener.
 const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
-/// The name of the controllers' listener in proposed configurations, and the one to use if a listener of the broker has
-/// the first name already: Kafka refuses a name that stands for both.
+/// The name of the controllers' listener in proposed configurations, and an alternative for a broker that already has a
+/// listener with the first name. Kafka refuses to use one name for both a broker's and a controller's listener.
 const CONTROLLER_LISTENERS: [&str; 2] = ["CONTROLLER", "KRAFT_CONTROLLER"];
 
-/// The user name with which brokers and controllers authenticate to it, if they must.
+/// The user name with which brokers and controllers authenticate at the controllers' listener, if it needs a login.
 const CONTROLLER_USER: &str = "controller";
 
 /// The placeholder for a password in proposed configurations, which the operator replaces.
@@ -94,8 +93,8 @@ impl BrokerConfig {
 
     /// The controller's configuration: the broker's settings that controllers now need, and its own.
     pub fn as_controller(&self, quorum: &QuorumAddresses) -> Properties {
-        let own = quorum.voters.0.get(&quorum.node_id).and_then(|address| address.rsplit_once(':'));
-        let port = own.map_or("9093", |(_, port)| port);
+        let host_and_port = quorum.voters.0.get(&quorum.node_id).and_then(|address| address.rsplit_once(':'));
+        let port = host_and_port.map_or("9093", |(_, port)| port);
         let listener = self.controllers_listener();
         let mut controller = Properties::new()
             .with("process.roles", "controller")
@@ -111,7 +110,8 @@ impl BrokerConfig {
         controller
     }
 
-    /// Controllers authorize requests, so they must be able to talk to each other first.
+    /// Makes the controllers' own user a super user. They must be able to talk to each other before they can read any
+    /// ACL.
     fn add_controllers_user(&self, controller: &mut Properties) {
         if self.adds_login() && self.has_authorizer() {
             let users = self.properties.get(SUPER_USERS).map(str::trim).filter(|users| !users.is_empty());
@@ -132,29 +132,30 @@ impl BrokerConfig {
         self.properties.keys().filter(|key| is_plugin_key(key))
     }
 
-    /// The settings among these that a controller with a listener of this name needs.
+    /// The settings of this broker that a controller needs, if the controller's listener has this name.
     pub(crate) fn select_controller_settings(&self, listener: &str) -> Properties {
-        let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
+        let listener_prefix = format!("listener.name.{}.", listener.to_lowercase());
         let all = self.without_zookeeper();
-        let mut own = Properties::new();
+        let mut selected = Properties::new();
         let is_plugin = |(key, value): (&str, &str)| match key {
             "authorizer.class.name" => !["", STANDARD_AUTHORIZER].contains(&value.trim()),
             _ => key == "principal.builder.class" || role_of(key) == Some(SettingOwner::Plugin),
         };
         let has_plugin = all.iter().any(is_plugin);
-        let is_needed = |key: &str| is_controller_setting(key, has_plugin) || key.starts_with(&listeners_own);
+        let is_needed = |key: &str| is_controller_setting(key, has_plugin) || key.starts_with(&listener_prefix);
         for (key, value) in all.iter().filter(|(key, _)| is_needed(key)) {
-            own.set(key, value);
+            selected.set(key, value);
         }
-        own
+        selected
     }
 
     fn has_authorizer(&self) -> bool {
         self.properties.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty())
     }
 
-    /// Whether the controllers must authenticate their clients. On an unsecured listener every client is
-    /// `User:ANONYMOUS`, who may do either nothing or everything, even if the brokers let no stranger in.
+    /// Whether the controllers must authenticate their clients. They must if the broker has an authorizer or a listener
+    /// with a login. Otherwise every client would be `User:ANONYMOUS` at the controllers, and could do either nothing
+    /// or everything.
     pub fn needs_login(&self) -> bool {
         let has_login = |name: &str| {
             let own = self.get(&format!("listener.name.{}.{CLIENT_AUTH}", name.to_lowercase()));
@@ -174,7 +175,7 @@ impl BrokerConfig {
         )
     }
 
-    /// The same for a broker whose own listeners have these names.
+    /// The name of the controllers' listener for a broker whose own listeners have these names.
     pub fn controllers_listener_beside<'a>(mut names: impl Iterator<Item = &'a str>) -> &'static str {
         let [usual, other] = CONTROLLER_LISTENERS;
         if names.any(|name| name.eq_ignore_ascii_case(usual)) { other } else { usual }
@@ -292,9 +293,9 @@ fn is_plugin_key(key: &str) -> bool {
     !is_kafka_setting(key) && advice(key, "").is_none() && !has_kafkas_prefix
 }
 
-/// A configuration for a smoke test: with [`PASSWORD_PLACEHOLDER`] in place of each secret, and without the settings of
-/// plug-ins. Kafka accepts that if it accepts `config`, because it validates neither when it reads a file. A config
-/// provider keeps its settings, because Kafka runs it even then.
+/// A configuration for a smoke test: each secret is replaced by [`PASSWORD_PLACEHOLDER`], and the settings of plug-ins
+/// are left out. Kafka accepts the result whenever it accepts `config`, because it validates neither of them when it
+/// reads a file. Config providers keep their settings, because Kafka does run them when it reads a file.
 pub fn replace_secrets(config: &Properties) -> Properties {
     let mut replaced = Properties::new();
     for (key, value) in config.iter().filter(|(key, _)| !is_plugin_key(key)) {

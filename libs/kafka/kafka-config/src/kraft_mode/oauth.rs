@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::Properties;
 
-/// The package that Kafka's two handlers had up to 3.3. Kafka 3.4 to 3.9 have them in both, Kafka 4 only in its parent.
+/// The package of Kafka's two OAuth callback handlers up to 3.3. Kafka 3.4 to 3.9 have them both there and in the
+/// parent package. Kafka 4 has them only in the parent.
 const FORMER_PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.secured.";
 
 /// A setting's value, with the current name if it is one of these handlers.
@@ -12,8 +13,8 @@ pub(super) fn with_current_handler(value: String) -> String {
     if value.trim().starts_with(FORMER_PACKAGE) { value.replacen(".secured.", ".", 1) } else { value }
 }
 
-/// The Java option without which Kafka 4 does not start with this configuration: it uses only those addresses of tokens
-/// and keys that the option lists. `None` if there are none.
+/// The Java option that lists the OAuth token and key URLs of this configuration, or `None` if it has no such URLs.
+/// Kafka 4 does not start without it, because it only uses URLs that this option allows.
 pub fn allowed_urls_option(config: &Properties) -> Option<String> {
     let is_url = |key: &str| key.contains("sasl.oauthbearer.") && key.ends_with(".endpoint.url");
     let urls = config.iter().filter(|(key, _)| is_url(key)).map(|(_, url)| url.trim());

@@ -7,13 +7,15 @@ const PRODUCER_EXPIRATION: &str = "producer.id.expiration.ms";
 /// Kafka's default for `transactional.id.expiration.ms`.
 const SEVEN_DAYS_MS: &str = "604800000";
 
-/// What Kafka 2 derives from `host.name` and `port` for `listeners`, and from their advertised forms for `advertised.listeners`; `None` if
-/// neither of the two is set.
+/// The `listeners` that Kafka 2 derives from `host.name` and `port`, and the `advertised.listeners` that it derives
+/// from `advertised.host.name` and `advertised.port`. Each is `None` if neither its host nor its port is set.
 pub(super) fn derive_listeners<'a>(get: impl Fn(&str) -> Option<&'a str>) -> (Option<String>, Option<String>) {
     let derive = |prefix: &str| {
         let host = get(&format!("{prefix}host.name"));
         let port = get(&format!("{prefix}port"));
-        host.or(port)?;
+        if host.is_none() && port.is_none() {
+            return None;
+        }
         let host = host.or(get("host.name")).unwrap_or_default();
         let port = port.or(get("port")).unwrap_or("9092");
         Some(format!("PLAINTEXT://{host}:{port}"))
@@ -22,7 +24,7 @@ pub(super) fn derive_listeners<'a>(get: impl Fn(&str) -> Option<&'a str>) -> (Op
 }
 
 impl BrokerConfig {
-    /// Adds to `new` the lines with which a newer release behaves as `release` has with this file.
+    /// Adds to `new` the lines that make a newer release behave as `release` did with this file.
     pub fn keep_behaviour_of(&self, release: BrokerRelease, new: &mut Properties) {
         let written = |key: &str| self.written.get(key).map(str::trim).filter(|value| !value.is_empty());
         let mut keep = |key: &str, value: String, comment: &str| {

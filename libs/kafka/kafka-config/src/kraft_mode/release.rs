@@ -25,7 +25,7 @@ impl KafkaRelease {
         self.major >= 4
     }
 
-    /// Whose rules apply to it.
+    /// The migration target whose rules apply to this release.
     pub fn target(self) -> TargetRelease {
         if self.is_4() { TargetRelease::Kafka4 } else { TargetRelease::Kafka3_9 }
     }
@@ -77,7 +77,7 @@ impl fmt::Display for KafkaRelease {
 /// The releases that the brokers may run in KRaft mode, as far as their rules differ.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum TargetRelease {
-    /// It serves all clients that the brokers have served on ZooKeeper.
+    /// Kafka 3.9, which supports all clients that the brokers have served in ZooKeeper mode.
     Kafka3_9,
     /// Any 4.x.
     #[default]

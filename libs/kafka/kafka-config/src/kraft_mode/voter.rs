@@ -14,10 +14,11 @@ pub struct VoterListener<'a> {
 }
 
 impl VoterListener<'_> {
-    /// Adds it to the listeners that a node has.
+    /// Adds this listener to the configuration of a node.
     ///
-    /// With `kraft.version` 1 the log keeps the address that each voter advertises, and `controller.quorum.voters` no longer counts (KIP-853).
-    /// By default that address has the machine's name, which changes with each new container.
+    /// The voter's address is advertised explicitly, because with `kraft.version` 1 the log stores each voter's
+    /// advertised address, and `controller.quorum.voters` is ignored (KIP-853). The default would be the machine's host
+    /// name, which changes with each new container.
     pub fn add_to(self, node: &mut Properties) {
         self.append(node, "listeners", self.bound);
         if self.bound != self.voter_address {

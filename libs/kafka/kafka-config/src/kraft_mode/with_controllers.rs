@@ -22,55 +22,58 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
 
     let mut new = old.as_broker(id, &QuorumAddresses { node_id: id, voters, data_dir: Default::default() });
     let name = old.controllers_listener();
-    let listener = format!("listener.name.{}.", name.to_lowercase());
-    let login = format!("{listener}plain.sasl.jaas.config");
+    let listener_prefix = format!("listener.name.{}.", name.to_lowercase());
+    let plain_login_key = format!("{listener_prefix}plain.sasl.jaas.config");
 
-    let has_listener_tls_settings = new.iter().any(|(key, _)| key.starts_with(&format!("{listener}ssl.")));
+    let has_listener_tls_settings = new.iter().any(|(key, _)| key.starts_with(&format!("{listener_prefix}ssl.")));
+    // TLS: the broker's certificate for the controllers' listener, and the authority that it must trust there.
     if protocol.ends_with("SSL") && !old.reaches_controllers() && !has_listener_tls_settings {
         // Until now the broker reached the controllers at the brokers' own listener, with the same certificate.
         for (setting, value) in old.inter_broker_tls_settings() {
-            new.set(&format!("{listener}{setting}"), value);
+            new.set(&format!("{listener_prefix}{setting}"), value);
         }
     }
-    let authority = format!("listener.name.{}.ssl.truststore.certificates", controller_listener.to_lowercase());
+    let authority_key = format!("listener.name.{}.ssl.truststore.certificates", controller_listener.to_lowercase());
     if protocol.ends_with("SSL")
-        && let Some(certificates) = controller.get(&authority)
+        && let Some(certificates) = controller.get(&authority_key)
     {
         add_authority(&mut new, name, certificates)?;
     }
 
     if old.has_controller_listener() {
         // The operator has configured how brokers talk to the controllers; the credentials may still be missing.
-        let has_login = new.iter().any(|(key, _)| key.starts_with(&listener) && key.ends_with("sasl.jaas.config"));
+        let has_login =
+            new.iter().any(|(key, _)| key.starts_with(&listener_prefix) && key.ends_with("sasl.jaas.config"));
         if has_login || !protocol.starts_with("SASL_") {
             return Ok(new);
         }
     } else {
-        let ours = format!("{name}:");
+        let entry_prefix = format!("{name}:");
         let map = new.get(PROTOCOL_MAP).unwrap_or_default();
-        let map: Vec<&str> = map.split(',').filter(|entry| !entry.trim().starts_with(&ours)).collect();
-        let map = format!("{},{ours}{protocol}", map.join(","));
+        let map: Vec<&str> = map.split(',').filter(|entry| !entry.trim().starts_with(&entry_prefix)).collect();
+        let map = format!("{},{entry_prefix}{protocol}", map.join(","));
         new.set(PROTOCOL_MAP, map);
-        new.remove(&format!("{listener}sasl.enabled.mechanisms"));
+        new.remove(&format!("{listener_prefix}sasl.enabled.mechanisms"));
     }
 
+    // SASL: the broker's credentials for the controllers' listener.
     if protocol.starts_with("SASL_") && controller.get("sasl.mechanism.controller.protocol") == Some("GSSAPI") {
-        new.remove(&login);
-        add_kerberos_login(&mut new, old, &listener, get("sasl.kerberos.service.name")?)?;
+        new.remove(&plain_login_key);
+        add_kerberos_login(&mut new, old, &listener_prefix, get("sasl.kerberos.service.name")?)?;
     } else if protocol.starts_with("SASL_") {
-        let users = format!("listener.name.{}.plain.sasl.jaas.config", controller_listener.to_lowercase());
+        let users_key = format!("listener.name.{}.plain.sasl.jaas.config", controller_listener.to_lowercase());
         // A user who is not a super user may lack ClusterAction, and a broker does not start without it.
-        let authorizer = controller.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
+        let has_authorizer = controller.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
         let super_users = controller.get("super.users").unwrap_or_default();
         let is_super =
             |user: &str| super_users.split(';').any(|entry| entry.trim().strip_prefix("User:") == Some(user));
-        let module = build_broker_jaas_config(get(&users)?, |user| !authorizer || is_super(user))
-            .map_err(|reason| ConfigError::new(format!("{users}: {reason}")))?;
+        let module = build_broker_jaas_config(get(&users_key)?, |user| !has_authorizer || is_super(user))
+            .map_err(|reason| ConfigError::new(format!("{users_key}: {reason}")))?;
         new.set("sasl.mechanism.controller.protocol", "PLAIN");
-        new.set(&login, module);
+        new.set(&plain_login_key, module);
     } else {
         new.remove("sasl.mechanism.controller.protocol");
-        new.remove(&login);
+        new.remove(&plain_login_key);
     }
     Ok(new)
 }
@@ -78,7 +81,8 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
 /// Lets a broker trust the controllers' own authority, unless the operator has given it a truststore for their listener.
 ///
 /// # Errors
-/// It has a truststore for all listeners, beside which Kafka takes no certificates (`DefaultSslEngineFactory`).
+/// The broker has a truststore for all listeners. Kafka refuses inline certificates in addition to a truststore file
+/// (`DefaultSslEngineFactory`).
 fn add_authority(new: &mut Properties, listener: &str, certificates: &str) -> Result<(), ConfigError> {
     let prefix = format!("listener.name.{}.ssl.truststore", listener.to_lowercase());
     if new.get(&format!("{prefix}.location")).is_some() {
@@ -108,6 +112,7 @@ fn add_kerberos_login(
 ) -> Result<(), ConfigError> {
     const MODULE: &str = "gssapi.sasl.jaas.config";
     let key = format!("{listener}{MODULE}");
+    // Prefer the login module of the controllers' listener, then that of the inter-broker listener, then any other.
     let of_any_listener = || new.iter().find(|(key, _)| key.ends_with(MODULE));
     let module = new.get(&key).or_else(|| Some(old.inter_broker_settings(MODULE).pop().or_else(of_any_listener)?.1));
     let has_kerberos = |listener: &String| {
@@ -131,8 +136,8 @@ fn add_kerberos_login(
     Ok(())
 }
 
-/// The credentials with which a broker authenticates to a listener that has the users of `config`: preferably a user
-/// that is not the controllers' own and may do what brokers do, otherwise the controllers' own.
+/// The JAAS config with which a broker logs in at a listener whose own JAAS config is `config`. It prefers a user that
+/// `may_be_a_broker` and is not the controllers' own. Failing that it takes the controllers' user, and then any user.
 ///
 /// # Errors
 /// Why `config` can't be used.

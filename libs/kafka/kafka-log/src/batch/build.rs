@@ -4,7 +4,7 @@ use metadata_core::codec::{EncodeError, put_varint};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, TimestampMs};
 use metadata_core::record::ControlRecord;
 
-use super::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX, CONTROL_BIT, CRC_START, HEADER_LEN, LENGTH_END, MAGIC};
+use super::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX, CONTROL_BIT, CRC_START, HEADER_LEN, LENGTH_END, MAGIC, position};
 
 /// The record does not fit into the batch, which is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -97,6 +97,7 @@ impl BatchBuilder {
         }
 
         put_varint(&mut self.bytes, body as i32);
+        // The record's attributes and timestamp delta, followed by its offset delta.
         self.bytes.extend([0, 0]);
         put_varint(&mut self.bytes, self.records);
         match key {
@@ -108,6 +109,7 @@ impl BatchBuilder {
         }
         put_varint(&mut self.bytes, value_len);
         self.bytes.extend_from_slice(value);
+        // No headers.
         self.bytes.push(0);
         self.records += 1;
         Ok(())
@@ -136,17 +138,17 @@ impl BatchBuilder {
                 target.copy_from_slice(field);
             }
         };
-        put(8, &length.to_be_bytes());
-        put(16, &[MAGIC]);
-        put(21, &self.attributes.to_be_bytes());
-        put(23, &(self.records - 1).to_be_bytes());
-        put(27, &self.timestamp.0.to_be_bytes());
-        put(35, &self.timestamp.0.to_be_bytes());
+        put(position::LENGTH, &length.to_be_bytes());
+        put(position::MAGIC, &[MAGIC]);
+        put(position::ATTRIBUTES, &self.attributes.to_be_bytes());
+        put(position::LAST_OFFSET_DELTA, &(self.records - 1).to_be_bytes());
+        put(position::BASE_TIMESTAMP, &self.timestamp.0.to_be_bytes());
+        put(position::MAX_TIMESTAMP, &self.timestamp.0.to_be_bytes());
         // The batch has no producer, so the producer's id and epoch and the sequence are -1.
-        put(43, &[0xff; 14]);
-        put(57, &self.records.to_be_bytes());
+        put(position::PRODUCER_ID, &[0xff; 14]);
+        put(position::RECORD_COUNT, &self.records.to_be_bytes());
         let crc = crc32c::crc32c(self.bytes.get(CRC_START..).unwrap_or_default());
-        if let Some(target) = self.bytes.get_mut(17..CRC_START) {
+        if let Some(target) = self.bytes.get_mut(position::CRC..CRC_START) {
             target.copy_from_slice(&crc.to_be_bytes());
         }
         set_offset_and_epoch(&mut self.bytes, base_offset, epoch);
@@ -157,10 +159,10 @@ impl BatchBuilder {
 /// Moves a finished batch to another place in the log. Its base offset and epoch are the only fields that the checksum
 /// does not cover, so everything else stays as it is.
 pub fn set_offset_and_epoch(batch: &mut [u8], base_offset: Offset, epoch: KRaftLeaderEpoch) {
-    if let Some(field) = batch.get_mut(0..8) {
+    if let Some(field) = batch.get_mut(position::BASE_OFFSET..position::LENGTH) {
         field.copy_from_slice(&base_offset.0.to_be_bytes());
     }
-    if let Some(field) = batch.get_mut(LENGTH_END..16) {
+    if let Some(field) = batch.get_mut(position::EPOCH..position::MAGIC) {
         field.copy_from_slice(&epoch.0.to_be_bytes());
     }
 }

@@ -16,6 +16,21 @@ pub use build::{BatchBuilder, BatchFull, BuildError, set_offset_and_epoch};
 pub use flaw::{BatchFlaw, FlawReason};
 pub use read::{BatchHeader, BatchRecord, BatchRecords, RecordBatch};
 
+/// The positions of the fields in a batch's header, in bytes (`DefaultRecordBatch.java`).
+mod position {
+    pub(super) const BASE_OFFSET: usize = 0;
+    pub(super) const LENGTH: usize = 8;
+    pub(super) const EPOCH: usize = 12;
+    pub(super) const MAGIC: usize = 16;
+    pub(super) const CRC: usize = 17;
+    pub(super) const ATTRIBUTES: usize = 21;
+    pub(super) const LAST_OFFSET_DELTA: usize = 23;
+    pub(super) const BASE_TIMESTAMP: usize = 27;
+    pub(super) const MAX_TIMESTAMP: usize = 35;
+    pub(super) const PRODUCER_ID: usize = 43;
+    pub(super) const RECORD_COUNT: usize = 57;
+}
+
 /// The size of a batch's header, in bytes.
 pub const HEADER_LEN: usize = 61;
 

@@ -5,7 +5,7 @@ use metadata_core::id::{KRaftLeaderEpoch, Offset, TimestampMs};
 use metadata_core::record::{ControlRecord, DecodeError};
 
 use super::flaw::{BatchFlaw, FlawReason};
-use super::{BATCH_BYTES_MAX, CONTROL_BIT, CRC_START, HEADER_LEN, LENGTH_END, MAGIC};
+use super::{BATCH_BYTES_MAX, CONTROL_BIT, CRC_START, HEADER_LEN, LENGTH_END, MAGIC, position};
 
 /// The size of the smallest record: one byte each for length, attributes, both deltas, key length, value length, value
 /// and headers.
@@ -46,48 +46,54 @@ impl BatchHeader {
             reason: FlawReason::Truncated { needed: HEADER_LEN as u64, have: bytes.len() as u64 },
         })?;
         let size = batch_size(header)?;
-        let flaw = |at: u64, reason| Err(BatchFlaw { at, reason });
-        let magic = u8::from_be_bytes(field(header, 16));
+        let flaw = |at: usize, reason| Err(BatchFlaw { at: at as u64, reason });
+        let magic = u8::from_be_bytes(field(header, position::MAGIC));
         if magic != MAGIC {
-            return flaw(16, FlawReason::Magic(magic));
+            return flaw(position::MAGIC, FlawReason::Magic(magic));
         }
 
         let field_flaw = |at, name, value, rule| flaw(at, FlawReason::Field { field: name, value, rule });
-        let base_offset = i64::from_be_bytes(field(header, 0));
-        let epoch = i32::from_be_bytes(field(header, 12));
-        let attributes = i16::from_be_bytes(field(header, 21));
-        let last_offset_delta = i32::from_be_bytes(field(header, 23));
-        let count = i32::from_be_bytes(field(header, 57));
+        let base_offset = i64::from_be_bytes(field(header, position::BASE_OFFSET));
+        let epoch = i32::from_be_bytes(field(header, position::EPOCH));
+        let attributes = i16::from_be_bytes(field(header, position::ATTRIBUTES));
+        let last_offset_delta = i32::from_be_bytes(field(header, position::LAST_OFFSET_DELTA));
+        let count = i32::from_be_bytes(field(header, position::RECORD_COUNT));
 
         if base_offset < 0 {
-            return field_flaw(0, "baseOffset", base_offset, "offsets start at 0");
+            return field_flaw(position::BASE_OFFSET, "baseOffset", base_offset, "offsets start at 0");
         }
         if epoch < 0 {
-            return field_flaw(12, "partitionLeaderEpoch", i64::from(epoch), "epochs start at 0");
+            return field_flaw(position::EPOCH, "partitionLeaderEpoch", i64::from(epoch), "epochs start at 0");
         }
         if attributes & !CONTROL_BIT != 0 {
-            return field_flaw(21, "attributes", i64::from(attributes), "only the control bit may be set");
+            return field_flaw(
+                position::ATTRIBUTES,
+                "attributes",
+                i64::from(attributes),
+                "only the control bit may be set",
+            );
         }
         // The maximum number of records is a rule for writers only: another writer may combine several appends into one
         // batch.
         if count < 1 || count as usize > (size - HEADER_LEN) / RECORD_BYTES_MIN {
             let rule = "a batch has at least one record, and at least 8 bytes for each";
-            return field_flaw(57, "record count", i64::from(count), rule);
+            return field_flaw(position::RECORD_COUNT, "record count", i64::from(count), rule);
         }
         if last_offset_delta != count - 1 {
             let rule = "it must be one less than the record count";
-            return field_flaw(23, "lastOffsetDelta", i64::from(last_offset_delta), rule);
+            return field_flaw(position::LAST_OFFSET_DELTA, "lastOffsetDelta", i64::from(last_offset_delta), rule);
         }
         if base_offset.checked_add(i64::from(count)).is_none() {
-            return field_flaw(0, "baseOffset", base_offset, "the batch would end past the largest offset");
+            let rule = "the batch would end past the largest offset";
+            return field_flaw(position::BASE_OFFSET, "baseOffset", base_offset, rule);
         }
 
         Ok(Self {
             base_offset: Offset(base_offset),
             size,
             epoch: KRaftLeaderEpoch(epoch),
-            crc: u32::from_be_bytes(field(header, 17)),
-            timestamp: TimestampMs(i64::from_be_bytes(field(header, 27))),
+            crc: u32::from_be_bytes(field(header, position::CRC)),
+            timestamp: TimestampMs(i64::from_be_bytes(field(header, position::BASE_TIMESTAMP))),
             control: attributes & CONTROL_BIT != 0,
             records: count as u32,
         })
@@ -96,12 +102,12 @@ impl BatchHeader {
 
 /// The size in bytes of the batch that starts with `header`, including the header.
 fn batch_size(header: &[u8; HEADER_LEN]) -> Result<usize, BatchFlaw> {
-    let length = i32::from_be_bytes(field(header, 8));
+    let length = i32::from_be_bytes(field(header, position::LENGTH));
     let min = HEADER_LEN - LENGTH_END;
     let max = BATCH_BYTES_MAX - LENGTH_END;
     match usize::try_from(length) {
         Ok(bytes) if (min..=max).contains(&bytes) => Ok(bytes + LENGTH_END),
-        _ => Err(BatchFlaw { at: 8, reason: FlawReason::Length { length, min, max } }),
+        _ => Err(BatchFlaw { at: position::LENGTH as u64, reason: FlawReason::Length { length, min, max } }),
     }
 }
 
@@ -133,7 +139,10 @@ impl<'a> RecordBatch<'a> {
         let bytes = bytes.get(..header.size).ok_or(BatchFlaw { at: bytes.len() as u64, reason: truncated })?;
         let computed = crc32c::crc32c(bytes.get(CRC_START..).unwrap_or_default());
         if computed != header.crc {
-            return Err(BatchFlaw { at: 17, reason: FlawReason::Crc { stored: header.crc, computed } });
+            return Err(BatchFlaw {
+                at: position::CRC as u64,
+                reason: FlawReason::Crc { stored: header.crc, computed },
+            });
         }
         let batch = Self { header, bytes };
         let mut records = batch.records();
@@ -232,11 +241,12 @@ impl<'a> BatchRecords<'a> {
 /// in a metadata log (`ControlRecordType.java`, `RecordsIterator.java`). Unknown higher types are left to the reader of
 /// the record: [`BatchRecord::control`] refuses them by number.
 fn check_control_key(key: &[u8]) -> Result<(), &'static str> {
-    let [v0, v1, t0, t1] = *key.first_chunk::<4>().ok_or("the control record's key is shorter than 4 bytes")?;
-    if i16::from_be_bytes([v0, v1]) < 0 {
+    let [version_high, version_low, type_high, type_low] =
+        *key.first_chunk::<4>().ok_or("the control record's key is shorter than 4 bytes")?;
+    if i16::from_be_bytes([version_high, version_low]) < 0 {
         return Err("the control record's key has a negative version");
     }
-    match i16::from_be_bytes([t0, t1]) {
+    match i16::from_be_bytes([type_high, type_low]) {
         2.. => Ok(()),
         _ => Err("the control record's type is not allowed in a metadata log"),
     }

@@ -18,7 +18,8 @@ pub struct BrokerConnection {
 }
 
 impl BrokerConnection {
-    /// Connects, secured as the listener requires. `own` identifies this controller in the broker's logs.
+    /// Connects with the TLS and SASL that the listener requires. `own` is this controller's node id, which identifies
+    /// it in the broker's logs.
     ///
     /// # Errors
     /// The connection failed: the reason.
@@ -31,8 +32,8 @@ impl BrokerConnection {
         Ok(Self { link, own })
     }
 
-    /// Accepts responses of up to 256 MiB in place of 16 MiB. Decoding takes up to twenty times that, so don't use it for a broker
-    /// whose address comes from ZooKeeper, where any client may have written it.
+    /// Accepts responses of up to 256 MiB instead of 16 MiB. Decoding needs up to twenty times as much memory, so don't
+    /// use this for a broker whose address comes from ZooKeeper, where any client may have written it.
     #[must_use]
     pub fn with_large_responses(mut self) -> Self {
         self.link.partitions_bytes_max = WHOLE_CLUSTER_BYTES_MAX;

@@ -31,14 +31,14 @@ const VERSION: i16 = 1;
 /// How long to wait for a broker's settings.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Requests all settings of broker `id`, because it is not known in advance which listeners have their own. The
-/// synonyms have the static values that dynamic ones override.
+/// Requests all settings of broker `id`, because we can't know in advance which listeners have settings of their own.
+/// Synonyms are included, because they show the static values that dynamic ones override.
 fn request(id: NodeId) -> DescribeConfigsRequest {
-    let asked = DescribeConfigsResource::default()
+    let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
         .with_resource_name(text(&id.to_string()))
         .with_configuration_keys(None);
-    DescribeConfigsRequest::default().with_resources(vec![asked]).with_include_synonyms(true)
+    DescribeConfigsRequest::default().with_resources(vec![resource]).with_include_synonyms(true)
 }
 
 /// The effective settings, including Kafka's defaults.
@@ -46,10 +46,10 @@ fn request(id: NodeId) -> DescribeConfigsRequest {
 /// # Errors
 /// The broker does not return them.
 fn parse_settings(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, SettingsDenied> {
-    if let Some(refused) = results.iter().map(|result| result.error_code).find(|code| *code != 0) {
-        let name = match KafkaError::of_code(refused) {
+    if let Some(error_code) = results.iter().map(|result| result.error_code).find(|code| *code != 0) {
+        let name = match KafkaError::of_code(error_code) {
             Some(error) => error.to_string(),
-            None => format!("error {refused}"),
+            None => format!("error {error_code}"),
         };
         return Err(SettingsDenied::new(format!("the controllers may not read the settings ({name})")));
     }
@@ -65,10 +65,12 @@ fn parse_settings(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, S
         let synonyms = config.synonyms.iter().map(|synonym| (&synonym.name, &synonym.value, synonym.source));
         synonyms.chain([(&config.name, &config.value, config.config_source)])
     });
-    let set = reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin(source)?)));
-    let in_file = |key: &str| set.clone().find(|(name, _, origin)| *name == key && *origin == SettingOrigin::Static)?.1;
+    let explicit =
+        reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin(source)?)));
+    let in_file =
+        |key: &str| explicit.clone().find(|(name, _, origin)| *name == key && *origin == SettingOrigin::Static)?.1;
     settings.static_address_limits = AddressLimits::read("", in_file);
-    settings.cluster = ClusterSettings::of_broker(set);
+    settings.cluster = ClusterSettings::of_broker(explicit);
     Ok(settings)
 }
 
@@ -82,7 +84,8 @@ fn origin(source: i8) -> Option<SettingOrigin> {
     }
 }
 
-/// Sends the request over an existing connection. The inner result is as that of [`describe_broker`].
+/// Reads the settings and the release of broker `id` over an existing connection. The inner result means the same as in
+/// [`describe_broker`].
 pub async fn read_settings(
     link: &mut BrokerLink,
     own: NodeId,
@@ -112,7 +115,8 @@ pub(super) async fn read_setting(
     Ok(configs.find(|config| config.name.as_str() == name).and_then(|config| Some(config.value.as_ref()?.to_string())))
 }
 
-/// Logs in at `endpoint`, and asks for a setting of broker `id`. Any other broker answers that with an error.
+/// Verifies that the broker at `endpoint` is broker `id`. It logs in and asks for a setting of that broker, which any
+/// other broker would answer with an error.
 ///
 /// # Errors
 /// The login has failed, or the response is not that broker's.
@@ -150,9 +154,9 @@ pub async fn describe_broker(
 /// # Errors
 /// It has no host, an invalid port, or an unknown protocol.
 pub fn resolve_endpoint(address: &BrokerListener) -> Result<ListenerEndpoint, ChannelError> {
-    let nowhere = || format!("its listener {address} has no usable host or port");
-    let port = u16::try_from(address.port).map_err(|_| nowhere())?;
-    let host = address.host.clone().ok_or_else(nowhere)?;
+    let unusable = || format!("its listener {address} has no usable host or port");
+    let port = u16::try_from(address.port).map_err(|_| unusable())?;
+    let host = address.host.clone().ok_or_else(unusable)?;
     let protocol: SecurityProtocol = address.security_protocol.parse()?;
     Ok(ListenerEndpoint { host, port, security_protocol: protocol.number() })
 }
@@ -169,14 +173,14 @@ pub async fn describe_broker_at(
     limit_time(async { BrokerConnection::open(endpoint, security, NodeId::NONE).await?.read_settings(id).await }).await
 }
 
-/// Applies the time limit of a preview.
+/// Fails if `asking` takes longer than [`DESCRIBE_TIMEOUT`].
 async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
     let late = |_| format!("it did not respond within {} s", DESCRIBE_TIMEOUT.as_secs());
     timeout(DESCRIBE_TIMEOUT, asking).await.map_err(late)?
 }
 
-/// The settings with which a running broker was started, whatever has replaced them since. The value is `None` if the
-/// broker keeps it secret.
+/// The static settings with which a running broker was started, even if dynamic ones have overridden them since. A
+/// value is `None` if the broker keeps it secret.
 ///
 /// # Errors
 /// The broker can't be reached, or does not return them: the reason.
@@ -186,11 +190,12 @@ pub async fn read_start_settings(
     security: &ChannelSecurity,
 ) -> Result<BTreeMap<String, Option<String>>, ChannelError> {
     let results = limit_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
+    // Only checks that the broker has not denied the request.
     parse_settings(&results)?;
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);
-    let given = synonyms.filter(|synonym| origin(synonym.source) == Some(SettingOrigin::Static));
-    Ok(given.map(|synonym| (synonym.name.to_string(), synonym.value.map(|value| value.to_string()))).collect())
+    let from_file = synonyms.filter(|synonym| origin(synonym.source) == Some(SettingOrigin::Static));
+    Ok(from_file.map(|synonym| (synonym.name.to_string(), synonym.value.map(|value| value.to_string()))).collect())
 }
 
 /// A broker has answered, and does not show its settings to this user.
@@ -221,7 +226,7 @@ impl BrokerConnection {
         read_setting(&mut self.link, self.own, id, name).await
     }
 
-    /// The settings of that broker, or why it does not show them.
+    /// The settings of broker `id`, or the reason why it does not show them.
     async fn read_settings(&mut self, id: NodeId) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
         read_settings(&mut self.link, self.own, id).await
     }

@@ -1,8 +1,8 @@
 //! Asks a leader where an epoch of a partition ends (OffsetsForLeaderEpoch, KIP-101).
 //!
-//! For its present epoch a leader answers with the end of its log, and for an earlier one with the offset at which the
-//! next began (`LeaderEpochFileCache.endOffsetFor`). So the answer for an epoch never decreases, and does not depend on
-//! what was written in later epochs. The request needs no permission except ClusterAction.
+//! For its current epoch a leader answers with its log end offset. For an earlier epoch it answers with the offset at
+//! which the next epoch began (`LeaderEpochFileCache.endOffsetFor`). So the answer for an epoch never decreases, and
+//! does not depend on what was written in later epochs. The request needs no permission except ClusterAction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

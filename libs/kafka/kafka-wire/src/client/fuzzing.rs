@@ -1,4 +1,4 @@
-//! Responses whose bytes are known in advance.
+//! A fuzzing entry point for the decoders of brokers' responses.
 
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Message as _, Request as _};

@@ -12,7 +12,7 @@ use crate::error::ChannelError;
 const LIST_GROUPS: i16 = 4;
 const DESCRIBE_GROUPS: i16 = 5;
 
-/// How many groups one request describes. The answer has the assignment of each member.
+/// How many groups one request describes. It is small, because the response includes every member's assignment.
 const DESCRIBED_AT_ONCE: usize = 20;
 
 /// A group, as its coordinator lists it.
@@ -33,8 +33,8 @@ pub struct GroupMembers {
     pub hosts: BTreeSet<String>,
 }
 
-/// The groups of a coordinator in the order of their names, or Kafka's code for why the list is incomplete. A user without the
-/// right Describe on the cluster gets only the groups that it may describe.
+/// Lists a coordinator's groups, sorted by name. The inner error is Kafka's error code if the list is incomplete. A
+/// user who lacks Describe on the cluster gets only the groups that it may describe.
 ///
 /// # Errors
 /// As [`BrokerConnection::ask`].
@@ -60,9 +60,9 @@ pub async fn describe_groups(
     names: &[String],
 ) -> Result<Vec<(String, GroupMembers)>, ChannelError> {
     let mut described = Vec::new();
-    for some in names.chunks(DESCRIBED_AT_ONCE) {
+    for chunk in names.chunks(DESCRIBED_AT_ONCE) {
         let request =
-            DescribeGroupsRequest::default().with_groups(some.iter().map(|name| GroupId(text(name))).collect());
+            DescribeGroupsRequest::default().with_groups(chunk.iter().map(|name| GroupId(text(name))).collect());
         for group in broker.ask(&request, DESCRIBE_GROUPS).await?.groups {
             if group.error_code != 0 {
                 continue;

@@ -37,13 +37,13 @@ const SASL_RESPONSE_BYTES_MAX: usize = 64 << 10;
 pub struct BrokerLink {
     stream: Box<dyn ConnectionStream>,
     correlation_id: i32,
-    /// The broker accepts no further requests from then on (`connections.max.reauth.ms`).
+    /// When the SASL session ends, after which the broker accepts no more requests (`connections.max.reauth.ms`).
     pub session_expires_at: Option<Instant>,
     /// How long to wait for a response.
     pub response_timeout: Duration,
     /// The limit for responses that have an entry for each partition.
     pub(super) partitions_bytes_max: usize,
-    /// The broker's release, once it was asked. A connection can't outlive the broker's process.
+    /// The broker's release, cached after the first request. It can't change, because a restart ends the connection.
     pub(super) release: Option<BrokerRelease>,
 }
 
@@ -88,9 +88,9 @@ impl BrokerLink {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let patience = self.response_timeout;
-        let asked = async {
-            let first = self.correlation_id;
+        let time_limit = self.response_timeout;
+        let exchange = async {
+            let previous_id = self.correlation_id;
             for _ in 0..count {
                 self.correlation_id = self.correlation_id.wrapping_add(1);
                 let frame = frame(request, version, self.correlation_id, own)?;
@@ -103,16 +103,16 @@ impl BrokerLink {
             let mut answers = Vec::new();
             for _ in 0..count {
                 let correlation_id =
-                    first.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
+                    previous_id.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
                 answers.push(parse_response::<R>(self.read::<R>().await?, version, correlation_id)?);
             }
             Ok(answers)
         };
-        limit_time::<R, _>(patience, asked).await
+        limit_time::<R, _>(time_limit, exchange).await
     }
 
-    /// As [`Self::ask`], for a request whose body is already encoded. `turn` is released once the request is written,
-    /// or writing takes too long.
+    /// Like [`Self::ask`], for a request whose body is already encoded. `turn` is the permit to send a large request.
+    /// It is released as soon as the request is written, or earlier if writing takes too long.
     pub async fn ask_encoded<R>(
         &mut self,
         body: &[Bytes],
@@ -124,8 +124,8 @@ impl BrokerLink {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let patience = self.response_timeout;
-        let asked = async {
+        let time_limit = self.response_timeout;
+        let exchange = async {
             self.correlation_id = self.correlation_id.wrapping_add(1);
             let header = header::<R>(version, self.correlation_id, own)?;
             let length = header.len() + body.iter().map(Bytes::len).sum::<usize>();
@@ -140,9 +140,9 @@ impl BrokerLink {
                     self.stream.flush().await
                 };
                 tokio::pin!(writing);
-                let early = timeout(PERMIT_HOLD_MAX, &mut writing).await;
+                let result_in_time = timeout(PERMIT_HOLD_MAX, &mut writing).await;
                 drop(turn);
-                match early {
+                match result_in_time {
                     Ok(written) => written,
                     Err(_) => writing.await,
                 }
@@ -150,7 +150,7 @@ impl BrokerLink {
             self.detect_tls_alert(written).await?;
             parse_response::<R>(self.read::<R>().await?, version, self.correlation_id)
         };
-        limit_time::<R, _>(patience, asked).await
+        limit_time::<R, _>(time_limit, exchange).await
     }
 
     /// A broker that refuses our certificate sends an alert and closes the connection. A write in progress then fails
@@ -177,7 +177,8 @@ impl BrokerLink {
         Ok(bytes.into())
     }
 
-    /// Decoding a response takes up to twenty times its size.
+    /// The largest response to `R` that is accepted. It is kept low, because decoding takes up to twenty times the
+    /// size.
     fn limit_for<R: Request>(&self) -> usize {
         use ApiKey::{
             DescribeLogDirs, Fetch, LeaderAndIsr, ListGroups, ListOffsets, Metadata, OffsetFetch, OffsetForLeaderEpoch,
@@ -196,15 +197,15 @@ impl BrokerLink {
 
 /// Applies the time limit to `asking`.
 async fn limit_time<R: Request, T>(
-    patience: Duration,
+    time_limit: Duration,
     asking: impl Future<Output = Result<T, ChannelError>>,
 ) -> Result<T, ChannelError> {
-    timeout(patience, asking).await.unwrap_or_else(|_| {
+    timeout(time_limit, asking).await.unwrap_or_else(|_| {
         let name = match ApiKey::try_from(R::KEY) {
             Ok(key) => format!("{key:?}"),
             Err(()) => format!("request {}", R::KEY),
         };
-        Err(ChannelError::Transient(format!("it did not respond to {name} within {} s", patience.as_secs())))
+        Err(ChannelError::Transient(format!("it did not respond to {name} within {} s", time_limit.as_secs())))
     })
 }
 
@@ -220,7 +221,7 @@ fn header<R: Request>(version: i16, correlation_id: i32, own: NodeId) -> Result<
     Ok(bytes)
 }
 
-/// Length, header and body.
+/// Encodes a request as a frame: length, header and body.
 fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId) -> Result<Bytes, ChannelError> {
     let header = header::<R>(version, correlation_id, own)?;
     encode_frame(|frame| {
@@ -235,13 +236,13 @@ fn parse_response<R: Request>(
     version: i16,
     correlation_id: i32,
 ) -> Result<R::Response, ChannelError> {
-    let unread = |reason: String| ChannelError::Transient(format!("its response can't be read: {reason}"));
+    let unreadable = |reason: String| ChannelError::Transient(format!("its response can't be read: {reason}"));
     let header = ResponseHeader::decode(&mut bytes, R::Response::header_version(version));
-    let header = header.map_err(|error| unread(error.to_string()))?;
+    let header = header.map_err(|error| unreadable(error.to_string()))?;
     if header.correlation_id != correlation_id {
-        return Err(unread(format!("it has correlation id {} instead of {correlation_id}", header.correlation_id)));
+        return Err(unreadable(format!("it has correlation id {} instead of {correlation_id}", header.correlation_id)));
     }
-    decode_response::<R>(bytes, version).map_err(|error| unread(error.to_string()))
+    decode_response::<R>(bytes, version).map_err(|error| unreadable(error.to_string()))
 }
 
 #[cfg(test)]

@@ -16,6 +16,14 @@ use crate::error::ChannelError;
 /// Every broker from 2.8 to 4.x supports it.
 const VERSION: i16 = 6;
 
+/// The special timestamps of a ListOffsets request.
+const LATEST_TIMESTAMP: i64 = -1;
+const EARLIEST_TIMESTAMP: i64 = -2;
+
+/// Kafka's isolation levels.
+const READ_UNCOMMITTED: i8 = 0;
+const READ_COMMITTED: i8 = 1;
+
 /// The partitions of one leader, by topic.
 pub type PartitionsByTopic = BTreeMap<Arc<str>, Vec<PartitionId>>;
 
@@ -26,9 +34,9 @@ pub enum OffsetKind {
     HighWatermark,
     /// The start of the oldest open transaction, or else the high watermark.
     LastStable,
-    /// That of the oldest message.
+    /// The offset of the oldest message.
     LogStart,
-    /// That of the first message with this timestamp or a later one, in milliseconds since 1970.
+    /// The offset of the first message at or after this timestamp, in milliseconds since 1970.
     FirstSince(i64),
 }
 
@@ -51,10 +59,10 @@ pub async fn list_offsets(
     kind: OffsetKind,
 ) -> Result<ListedOffsets, ChannelError> {
     let (timestamp, isolation_level) = match kind {
-        OffsetKind::HighWatermark => (-1, 0),
-        OffsetKind::LastStable => (-1, 1),
-        OffsetKind::LogStart => (-2, 0),
-        OffsetKind::FirstSince(timestamp) => (timestamp, 0),
+        OffsetKind::HighWatermark => (LATEST_TIMESTAMP, READ_UNCOMMITTED),
+        OffsetKind::LastStable => (LATEST_TIMESTAMP, READ_COMMITTED),
+        OffsetKind::LogStart => (EARLIEST_TIMESTAMP, READ_UNCOMMITTED),
+        OffsetKind::FirstSince(timestamp) => (timestamp, READ_UNCOMMITTED),
     };
     let partition =
         |id: &PartitionId| ListOffsetsPartition::default().with_partition_index(id.0).with_timestamp(timestamp);

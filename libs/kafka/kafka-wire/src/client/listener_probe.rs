@@ -20,7 +20,8 @@ use crate::network::{ConnectionStream, NetworkTransport};
 /// A listener that takes longer counts as not answering.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// No broker offers this mechanism. Whichever it is asked for, it responds with those that it offers (`SaslServerAuthenticator`).
+/// A mechanism that no broker offers. Even so, the broker's response lists those that it has
+/// (`SaslServerAuthenticator`).
 const NO_MECHANISM: &str = "NONE";
 
 /// How a listener answers a client that does not authenticate.
@@ -35,13 +36,14 @@ pub struct ListenerAnswer {
 }
 
 impl ListenerAnswer {
-    /// Whether a later answer can be compared with this one. A listener that refuses clients without a certificate has
-    /// at least shown its own.
+    /// Whether this answer can serve as a baseline for a later one. That includes a listener that refuses clients
+    /// without a certificate, because it has at least presented its own certificate.
     pub fn is_comparable(&self) -> bool {
         self.refusal.is_none() || self.certificate.is_some()
     }
 
-    /// How the listener has become worse for its clients, as words that follow its name: "no longer offers ..".
+    /// How the listener has become worse for its clients since `before`, if it has. The text is meant to follow the
+    /// listener's name in a sentence, as in "no longer offers ..".
     pub fn worse_than(&self, before: &Self) -> Option<String> {
         if !before.is_comparable() {
             return None;
@@ -64,8 +66,8 @@ impl ListenerAnswer {
     }
 }
 
-/// Tries the listener at this address. Name a SASL `mechanism` that it should offer, if you know one: the broker counts a
-/// request for any other as a failed login, among which those of real clients would go unnoticed.
+/// Probes the listener at this address. If you know a SASL `mechanism` that it should offer, pass it. The broker counts
+/// a request for an unsupported mechanism as a failed login, and our failures would hide those of real clients.
 pub async fn try_listener(
     network: &dyn NetworkTransport,
     endpoint: &ListenerEndpoint,
@@ -79,6 +81,8 @@ pub async fn try_listener(
 }
 
 impl ListenerAnswer {
+    /// Runs the probe, and records the certificate and the mechanisms as it goes, so they are kept if a later step
+    /// fails.
     async fn fill(
         &mut self,
         network: &dyn NetworkTransport,

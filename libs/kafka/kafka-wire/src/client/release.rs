@@ -14,7 +14,8 @@ use super::link::BrokerLink;
 use super::security::ChannelSecurity;
 use crate::error::ChannelError;
 
-/// For each release, newest first, a request and the version that it was the first to support (the `*Request.json` of each branch).
+/// For each release, newest first: a request version that this release introduced, according to Kafka's
+/// `*Request.json`.
 const FIRST_SUPPORTED: [(BrokerRelease, ApiKey, i16); 10] = [
     (BrokerRelease::V3_9, ApiKey::Fetch, 17),
     (BrokerRelease::V3_7, ApiKey::Fetch, 16),
@@ -53,7 +54,7 @@ pub fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, C
 }
 
 impl BrokerLink {
-    /// The release of the broker at the other end, which is asked once.
+    /// The release of the broker at the other end. The broker is asked only once per connection.
     pub async fn read_release(&mut self, own: NodeId) -> Result<BrokerRelease, ChannelError> {
         if let Some(release) = self.release {
             return Ok(release);

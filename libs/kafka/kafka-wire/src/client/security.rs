@@ -1,5 +1,6 @@
-//! Security of connections to brokers: each broker's listener determines the protocol, and this module has the
-//! credentials for it. Any client that can write to ZooKeeper can register a listener, so it must not lower their protection.
+//! Security of connections to brokers. Each broker's listener determines the protocol, and this module holds the
+//! credentials for it. Any client that can write to ZooKeeper can register a listener, so a registration must never
+//! make us send credentials with less protection than was configured.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,13 +47,13 @@ pub struct IdentityFiles {
     pub key: PathBuf,
 }
 
-/// The credentials for brokers, and the authorities that they are checked against. There are none by default: then only
-/// PLAINTEXT listeners can be used.
+/// Our credentials for brokers, and the authorities against which brokers' certificates are checked. The default has
+/// neither, so it can only connect to PLAINTEXT listeners.
 #[derive(Debug, Clone, Default)]
 pub struct ChannelSecurity {
     #[cfg(feature = "tls")]
     tls: Option<BrokerTls>,
-    /// The same, without a client certificate.
+    /// Like `tls`, but without a client certificate.
     #[cfg(feature = "tls")]
     unnamed_tls: Option<BrokerTls>,
     sasl: Option<SaslLogin>,
@@ -63,7 +64,7 @@ pub struct ChannelSecurity {
 }
 
 impl ChannelSecurity {
-    /// Over another network than TCP.
+    /// Connects through `network` instead of TCP.
     #[must_use]
     pub fn over(self, network: Arc<dyn NetworkTransport>) -> Self {
         Self { network: Some(network), ..self }
@@ -131,19 +132,22 @@ impl ChannelSecurity {
     ) -> std::result::Result<ConnectionSecurity<'a>, ChannelError> {
         let (encrypted, protocol) = self.choose_encryption(endpoint, true)?;
         match (protocol.sasl, &self.sasl) {
-            (true, None) => Err(ChannelError::transient(lacks(protocol, "no user is configured"))),
-            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(ChannelError::transient(lacks(
-                protocol,
-                "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
+            (true, None) => Err(ChannelError::transient(describe_mismatch(protocol, "no user is configured"))),
+            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => {
+                Err(ChannelError::transient(describe_mismatch(
+                    protocol,
+                    "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
                  unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
-            ))),
+                )))
+            }
             (true, Some(login)) => Ok(ConnectionSecurity { sasl: Some(login), ..encrypted }),
             (false, _) => Ok(ConnectionSecurity { sasl: None, ..encrypted }),
         }
     }
 
-    /// Connects to `endpoint` on behalf of other clients. They authenticate there themselves, or stay anonymous: our
-    /// certificate is shown only where a SASL user takes precedence over it.
+    /// Connects to `endpoint` on behalf of another client, which then authenticates itself or stays anonymous. The
+    /// client must not inherit our identity, so our certificate is presented only at SASL listeners, where the SASL
+    /// user takes precedence over it.
     ///
     /// # Errors
     /// The connection failed: the reason.
@@ -160,8 +164,9 @@ impl ChannelSecurity {
         connected.map_err(ChannelError::transient)
     }
 
-    /// The credentials for a connection to `endpoint`, without SASL. Our certificate is shown if a SASL user takes
-    /// precedence over it, or if the caller allows it.
+    /// Chooses the TLS settings for a connection to `endpoint`; the result has no SASL login. Our certificate is
+    /// presented if `as_ourselves` is set, or if the listener has SASL, whose user takes precedence over the
+    /// certificate.
     fn choose_encryption<'a>(
         &'a self,
         endpoint: &'a ListenerEndpoint,
@@ -177,7 +182,7 @@ impl ChannelSecurity {
         #[cfg(feature = "tls")]
         let tls = match (protocol.tls, configured) {
             (true, None) => {
-                return Err(ChannelError::transient(lacks(
+                return Err(ChannelError::transient(describe_mismatch(
                     protocol,
                     "no authorities for the brokers' certificates are configured",
                 )));
@@ -187,7 +192,7 @@ impl ChannelSecurity {
         };
         #[cfg(not(feature = "tls"))]
         if protocol.tls {
-            return Err(ChannelError::transient(lacks(
+            return Err(ChannelError::transient(describe_mismatch(
                 protocol,
                 &crate::not_compiled_in("TLS towards brokers").to_string(),
             )));
@@ -263,7 +268,7 @@ impl ConnectionSecurity<'_> {
     }
 }
 
-fn lacks(protocol: SecurityProtocol, what: &str) -> String {
+fn describe_mismatch(protocol: SecurityProtocol, what: &str) -> String {
     format!("its listener is {protocol}, but {what}")
 }
 

@@ -112,20 +112,20 @@ impl BrokerSettings {
         let matters =
             |key: &str| RELEVANT_KEYS.contains(&key) || key.starts_with(BROKERS_PREFIX) || is_listener_setting(key);
 
-        let given: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
-        let kept = given.iter().copied().filter(|(key, value)| matters(key) && !value.is_empty());
+        let trimmed: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
+        let kept = trimmed.iter().copied().filter(|(key, value)| matters(key) && !value.is_empty());
         let mut effective: BTreeMap<_, _> = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
 
-        // Kafka 2 binds this host unless it has listeners.
+        // Kafka 2 falls back to `host.name` and `port` if `listeners` is not set.
         let value_of =
-            |name: &str| given.iter().find(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| *value);
+            |name: &str| trimmed.iter().find(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| *value);
         if let Some(host) = value_of("host.name") {
             let port = value_of("port").unwrap_or("9092");
             effective.entry(LISTENERS.to_owned()).or_insert_with(|| format!("PLAINTEXT://{host}:{port}"));
         }
 
         let static_address_limits = AddressLimits::read("", |key| effective.get(key).map(String::as_str));
-        Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits, release: None }
+        Self { effective, cluster: ClusterSettings::of_file(trimmed), static_address_limits, release: None }
     }
 
     /// The value of one of the `keys`; `None` if it is absent or empty.
@@ -149,8 +149,9 @@ impl BrokerSettings {
         name.unwrap_or(SecurityProtocol::PLAINTEXT.name()).to_uppercase()
     }
 
-    /// The listeners at which it looks for its controller in ZooKeeper mode, in upper case: the one between brokers for its shutdown,
-    /// and that of the control plane, if it has one, for everything else (`MetadataCacheControllerNodeProvider`).
+    /// The listeners on which the broker contacts its controller in ZooKeeper mode, in upper case. It uses the
+    /// inter-broker listener for controlled shutdown. For everything else it uses the control plane listener, if it has
+    /// one (`MetadataCacheControllerNodeProvider`).
     pub fn listeners_for_controller(&self) -> impl Iterator<Item = String> {
         [self.inter_broker_listener()].into_iter().chain(self.get(CONTROL_PLANE).map(str::to_uppercase))
     }
@@ -160,32 +161,34 @@ impl BrokerSettings {
         self.get(AUTHORIZER).filter(|class| !KNOWN_AUTHORIZERS.contains(class))
     }
 
-    /// The class that names the clients of this listener, if that is not Kafka's and the names matter. A builder can also name clients
-    /// that don't log in, for example by their address, and an authorizer goes by that name.
+    /// The custom principal builder of this listener, if it has one and principals matter there. With an authorizer
+    /// they matter even without a login, because a builder can derive a principal from something else, such as the
+    /// address.
     pub fn foreign_builder_at(&self, listener: &str) -> Option<&str> {
         let do_names_matter = self.get(AUTHORIZER).is_some() || self.has_login_at(listener);
         self.get_for_listener(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER && do_names_matter)
     }
 
-    /// The address that it advertises to the clients of this listener, if that has another port than it binds, or another host than
-    /// brokers use. Then they may come through a load balancer, or from another network.
+    /// The advertised address of this listener, if its clients may come through a load balancer or from another
+    /// network. That is assumed if the advertised port differs from the bound one, or if the advertised host differs
+    /// from that of the inter-broker listener.
     pub fn translated_address(&self, listener: &str) -> Option<&str> {
         let find = |key: &str, name: &str| {
             let mut entries = self.get(key)?.split(',').filter_map(|entry| entry.trim().split_once("://"));
             entries.find(|(entry_name, _)| entry_name.eq_ignore_ascii_case(name)).map(|(_, address)| address)
         };
         let address = find(ADVERTISED_LISTENERS, listener)?;
-        let between = self.inter_broker_listener();
+        let inter_broker = self.inter_broker_listener();
         let (host, port) = address.rsplit_once(':')?;
-        if between.eq_ignore_ascii_case(listener) {
+        if inter_broker.eq_ignore_ascii_case(listener) {
             return None;
         }
         let is_translated = find(LISTENERS, listener)?.rsplit_once(':')?.1 != port
-            || find(ADVERTISED_LISTENERS, &between)?.rsplit_once(':')?.0 != host;
+            || find(ADVERTISED_LISTENERS, &inter_broker)?.rsplit_once(':')?.0 != host;
         if is_translated { Some(address) } else { None }
     }
 
-    /// `zookeeper.set.acl`: whether other clients of ZooKeeper can't change what it creates there.
+    /// `zookeeper.set.acl`: whether the broker protects the znodes that it creates against other clients of ZooKeeper.
     pub fn secures_znodes(&self) -> bool {
         self.get(SET_ACL).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
@@ -207,7 +210,8 @@ impl BrokerSettings {
         enabled.split(',').map(str::trim).collect()
     }
 
-    /// Whether a client can be `User:ANONYMOUS` at the listener with this name. It can where a certificate is only `requested`.
+    /// Whether a client can be `User:ANONYMOUS` at this listener: it has no login, or a certificate is only
+    /// `requested`.
     pub fn admits_anonymous_at(&self, listener: &str) -> bool {
         !self.has_login_at(listener) || self.mtls_settings(listener).is_some_and(|(auth, _)| auth != "required")
     }
@@ -252,7 +256,7 @@ impl BrokerSettings {
         SecurityProtocol::in_map(self.get(PROTOCOL_MAP), listener).ok().flatten()
     }
 
-    /// A setting for the listener with this name, or for all.
+    /// The listener's own value of a setting, or else the broker-wide value.
     pub fn get_for_listener(&self, listener: &str, setting: &str) -> Option<&str> {
         self.get(&key_at(listener, setting)).or_else(|| self.get(setting))
     }

@@ -74,7 +74,7 @@ impl BrokerTls {
     }
 }
 
-/// Completes a handshake.
+/// Performs the TLS handshake on `tcp`.
 async fn complete_handshake(
     connector: &TlsConnector,
     tcp: Box<dyn ConnectionStream>,
@@ -84,12 +84,12 @@ async fn complete_handshake(
     let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     let name = match ServerName::try_from(bare) {
         Ok(name) => name,
-        // The host is not verified, so an address is not sent to the broker either.
+        // The host is not a valid server name, but it is not verified either. With a dummy IP address, no SNI is sent.
         Err(_) if !verify_host => ServerName::from(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
         Err(error) => return Err(ChannelError::Refused(format!("no certificate can name the host {host:?}: {error}"))),
     };
-    let shaken = connector.connect(name, tcp).await;
-    shaken.map_err(|error| ChannelError::from(error).with_context("its TLS handshake failed"))
+    let handshake = connector.connect(name, tcp).await;
+    handshake.map_err(|error| ChannelError::from(error).with_context("its TLS handshake failed"))
 }
 
 /// Completes a handshake with a server to see how it answers, whatever its certificate is. Returns the stream, and the

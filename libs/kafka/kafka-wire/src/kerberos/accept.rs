@@ -29,8 +29,8 @@ const FOR_GSS_API: i32 = 0x8003;
 /// Active Directory's tickets, which list a user's groups, are the largest, and stay below this.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// All listeners share it, because they have the same principal: a login that was recorded at one would be valid at the
-/// others.
+/// All listeners share one replay cache, because they have the same principal: a login that was recorded at one
+/// listener would be valid at the others.
 static REPLAYS: Mutex<ReplayCache> = Mutex::new(ReplayCache::new());
 
 /// The server's side of logins.
@@ -118,7 +118,7 @@ impl TicketAcceptor {
         drop(replays);
 
         let Authenticator { ctime, cusec, subkey, seq_number, .. } = authenticator;
-        // Without a reply the client expects its own sequence number back, so it serves for both cases.
+        // Without mutual authentication the client expects us to use its sequence number, so we always use that one.
         let sequence_number = seq_number.unwrap_or_default();
         let mut messages = Vec::new();
         if ap_options_to_bits(&request.ap_options) & MUTUAL_REQUIRED != 0 {
@@ -137,14 +137,16 @@ impl TicketAcceptor {
         Ok((messages, AcceptedLogin { user, context, ticket_end: UNIX_EPOCH.checked_add(Duration::from_secs(end)) }))
     }
 
-    /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,
-    /// because tools for Active Directory often write a wrong one.
+    /// Decrypts a ticket. Only this principal's keys are tried, even if the keytab has others. All key versions are
+    /// tried, because tools for Active Directory often write a wrong version number.
     fn decrypt_ticket(&self, ticket: &Ticket) -> Result<EncTicketPart, KerberosError> {
-        let own = format_principal(&self.keys.principal);
-        let theirs = format_principal(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?);
-        if !theirs.eq_ignore_ascii_case(&own) {
-            let theirs: String = theirs.chars().take(200).collect();
-            return Err(KerberosError::new(format!("the ticket is for {theirs:?}, but this listener is {own}")));
+        let own_principal = format_principal(&self.keys.principal);
+        let ticket_service = format_principal(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?);
+        if !ticket_service.eq_ignore_ascii_case(&own_principal) {
+            let ticket_service: String = ticket_service.chars().take(200).collect();
+            return Err(KerberosError::new(format!(
+                "the ticket is for {ticket_service:?}, but this listener is {own_principal}"
+            )));
         }
         let keytab = self.keys.read()?;
         let mut keys = keytab.entries().iter();
@@ -152,13 +154,13 @@ impl TicketAcceptor {
             let version = ticket.enc_part.kvno.unwrap_or_default();
             let kind = ticket.enc_part.etype;
             KerberosError::new(format!(
-                "no AES key of {own} in the keytab opens the ticket (key version {version}, encryption type {kind})"
+                "no AES key of {own_principal} in the keytab opens the ticket (key version {version}, encryption type {kind})"
             ))
         })
     }
 }
 
-/// Checks what was decrypted. Times are in seconds.
+/// Checks the decrypted ticket and authenticator against each other and against the clock. Times are in seconds.
 fn check_ticket(
     ticket: &EncTicketPart,
     authenticator: &Authenticator,
@@ -188,6 +190,7 @@ fn principal(name: &PrincipalName, realm: &Realm) -> Result<client::Principal, &
     Ok(client::Principal::new(text(realm)?, NAME_TYPE, components))
 }
 
+/// Converts a session key, and refuses it unless it is an AES key.
 fn aes(key: &rasn_kerberos::EncryptionKey) -> Result<EncryptionKey, KerberosError> {
     match key.r#type {
         etype if AES.contains(&etype) => Ok(EncryptionKey { etype, value: key.value.to_vec() }),

@@ -1,7 +1,8 @@
 //! Variations of a login that a real client has made with a ticket of a real KDC.
 //!
-//! Random changes never survive a checksum. But a user has the session key, and the KDC of a trusted realm decides what is in a
-//! ticket, so the parts that are encrypted have to be varied in clear text.
+//! Random changes to encrypted data never pass its checksum. But a hostile user has the session key, and the KDC of a
+//! trusted realm controls what is in a ticket. So the fuzzer varies the clear text of those parts, and encrypts them
+//! again.
 
 use std::error::Error;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

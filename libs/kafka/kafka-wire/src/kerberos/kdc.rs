@@ -49,14 +49,14 @@ pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRe
         .map_err(|error| explain_kdc_error(error).with_context(&what))
 }
 
-/// It has 31 bits, because some KDCs read it as a signed number.
+/// A random nonce. It has only 31 bits, because some KDCs read it as a signed number.
 fn nonce() -> Result<u32, KerberosError> {
     getrandom::u32()
         .map(|nonce| nonce >> 1)
         .map_err(|error| KerberosError::new(format!("no random number is available: {error}")))
 }
 
-/// The codes are those of RFC 4120, 7.5.9.
+/// Turns a KDC's error into advice for the operator. The error codes are those of RFC 4120, 7.5.9.
 fn explain_kdc_error(error: Error) -> ChannelError {
     const OTHER_KEY: &str = "the KDC has another key than the keytab: export the keytab again";
     let reason = match error {
@@ -83,8 +83,9 @@ struct KdcList(Vec<String>);
 impl KdcTransport for KdcList {
     fn send(&mut self, _: &str, request: &[u8]) -> Result<Vec<u8>, Error> {
         let mut reasons = Vec::new();
-        for (at, kdc) in self.0.iter().enumerate() {
+        for (index, kdc) in self.0.iter().enumerate() {
             let answer = kdc.to_socket_addrs().and_then(|addresses| {
+                // Try each address of the KDC until one answers.
                 let mut answer = Err(io::ErrorKind::AddrNotAvailable.into());
                 for address in addresses {
                     answer = answer.or_else(|_| ask(address, request));
@@ -93,7 +94,7 @@ impl KdcTransport for KdcList {
             });
             match answer {
                 Ok(answer) => {
-                    self.0.rotate_left(at);
+                    self.0.rotate_left(index);
                     return Ok(answer);
                 }
                 Err(error) => reasons.push(format!("{kdc}: {error}")),
@@ -103,7 +104,7 @@ impl KdcTransport for KdcList {
     }
 }
 
-/// Each message is preceded by its length (RFC 4120, 7.2.2).
+/// Sends one request to a KDC, and reads the answer. Each message is preceded by its length (RFC 4120, 7.2.2).
 fn ask(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&address, ANSWERED_WITHIN)?;
     stream.set_read_timeout(Some(ANSWERED_WITHIN))?;

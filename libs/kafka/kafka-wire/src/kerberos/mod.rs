@@ -65,16 +65,16 @@ impl KerberosService {
         self.login.principal.split(['/', '@']).next().unwrap_or_default()
     }
 
-    /// Whether clients that connect to `host` may ask for a ticket for this principal. They complete a short name, and
-    /// look up the name of an address, which can't be foreseen here.
+    /// Whether clients that connect to `host` may ask for a ticket for this principal. Clients expand a short host
+    /// name, and do a reverse lookup for an IP address. We can't predict the results, so both are assumed to match.
     pub fn is_at(&self, host: &str) -> bool {
         let name = self.login.principal.split('@').next().unwrap_or_default();
-        let Some((_, own)) = name.split_once('/') else { return false };
+        let Some((_, principal_host)) = name.split_once('/') else { return false };
         let host = host.to_lowercase();
-        own == host || own.starts_with(&format!("{host}.")) || host.parse::<IpAddr>().is_ok()
+        principal_host == host || principal_host.starts_with(&format!("{host}.")) || host.parse::<IpAddr>().is_ok()
     }
 
-    /// The user that the service's own principal is at a listener like this one.
+    /// The Kafka user to which this service's rules map its own Kerberos principal.
     ///
     /// # Errors
     /// A file or a rule can't be used, or no rule applies.
@@ -86,7 +86,8 @@ impl KerberosService {
     /// out of date, for example, or if Active Directory encrypts them with RC4. This blocks while it asks the KDC.
     ///
     /// # Errors
-    /// The outer one: the KDC could not be asked, so it is unknown. The inner one: why they can't.
+    /// The outer error means that the KDC could not be asked, so the answer is unknown. The inner error says why the
+    /// tickets can't be opened.
     pub fn try_own_ticket(&self) -> Result<Result<(), KerberosError>, KerberosError> {
         match TicketAcceptor::new(self)?.try_own_ticket() {
             Ok(()) => Ok(Ok(())),

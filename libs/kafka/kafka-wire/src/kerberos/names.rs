@@ -6,15 +6,15 @@ use regex_lite::Regex;
 use super::KerberosError;
 use crate::java_regex::replaced;
 
-/// The rules, of which the first that applies counts.
+/// The rules in order. The first one that applies is used.
 #[derive(Debug)]
 pub(super) struct NameRules(Vec<NameRule>);
 
 #[derive(Debug)]
 enum NameRule {
-    /// `DEFAULT`: the first component of a principal in this realm, which is the default one.
+    /// `DEFAULT`: for a principal in the default realm, which this variant holds, the name is the first component.
     Default(String),
-    /// `RULE:[COMPONENTS:FORMAT](FILTER)s/PATTERN/REPLACEMENT/g/L`; all after the bracket is optional.
+    /// `RULE:[COMPONENTS:FORMAT](FILTER)s/PATTERN/REPLACEMENT/g/L`; everything after the closing bracket is optional.
     Rewrite {
         components: usize,
         format: String,
@@ -78,7 +78,7 @@ impl NameRules {
     }
 }
 
-/// `$0` stands for the realm, `$1` and `$2` for the components.
+/// Fills in a rule's format, in which `$0` stands for the realm, and `$1` and `$2` for the components.
 fn formatted(format: &str, parts: &[&str]) -> Option<String> {
     let mut pieces = format.split('$');
     let mut name = pieces.next()?.to_owned();

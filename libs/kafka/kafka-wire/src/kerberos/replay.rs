@@ -10,7 +10,8 @@ use sha2::{Digest as _, Sha256};
 /// The cache is full at this many authenticators: 3,000 logins a second for five minutes.
 const FULL: usize = 1_000_000;
 
-/// A principal may have this many in a cache that is full, so that a user who fills it does not lock the brokers out.
+/// Once the cache is full, only principals with this many entries are refused. So a user who fills it can't lock the
+/// brokers out.
 const PER_PRINCIPAL_MAX_WHEN_FULL: usize = 1_000;
 
 /// Entries stay this many seconds longer, because another thread may have read the clock before this one.
@@ -21,9 +22,9 @@ type AuthenticatorDigest = [u8; 32];
 /// The authenticators that were accepted, and are still valid.
 #[derive(Debug)]
 pub(super) struct ReplayCache {
-    /// By the second until which each is valid, with its principal.
+    /// Maps each authenticator's expiry (in seconds) and digest to the digest of its principal's name.
     seen: BTreeMap<(i64, AuthenticatorDigest), AuthenticatorDigest>,
-    /// How many each principal has.
+    /// The number of entries in `seen` for each principal.
     counts: BTreeMap<AuthenticatorDigest, usize>,
     full: usize,
 }
@@ -33,7 +34,7 @@ impl ReplayCache {
         Self { seen: BTreeMap::new(), counts: BTreeMap::new(), full: FULL }
     }
 
-    /// Refuses an `encrypted` authenticator that was used before. Times are in seconds.
+    /// Records an `encrypted` authenticator, or refuses it if it was used before. Times are in seconds.
     pub(super) fn remember(
         &mut self,
         client: &str,
@@ -48,11 +49,12 @@ impl ReplayCache {
         {
             return Err("this principal has logged in too often in the last minutes to recognize a replay");
         }
-        let Entry::Vacant(new) = self.seen.entry((valid_until, Sha256::digest(encrypted).into())) else {
+        let Entry::Vacant(vacant) = self.seen.entry((valid_until, Sha256::digest(encrypted).into())) else {
             tracing::info!(target: SECURITY_LOG, code = %MessageCode::LoginReplayed, "a Kerberos login was replayed");
             return Err("the message is a replay");
         };
-        *self.counts.entry(*new.insert(client)).or_default() += 1;
+        vacant.insert(client);
+        *self.counts.entry(client).or_default() += 1;
         Ok(())
     }
 

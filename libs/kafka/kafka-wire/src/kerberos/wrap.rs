@@ -8,6 +8,9 @@ use rskrb5::spnego::{
 
 use super::KerberosError;
 
+/// The length of a wrap token's header (RFC 4121, 4.2.6.2).
+const WRAP_HEADER_BYTES: usize = 16;
+
 /// The bit for "no security layer".
 const NO_LAYER: u8 = 1;
 
@@ -28,7 +31,7 @@ impl SecurityContext {
         self.flags & GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR != 0
     }
 
-    /// This side's message.
+    /// Builds this side's signed message, which says "no security layer".
     pub(super) fn build_no_layer_token(&self) -> Result<Vec<u8>, KerberosError> {
         let mut token = WrapToken::new(self.flags, self.sequence_number.into()).with_payload([NO_LAYER, 0, 0, 0]);
         let signed = token.set_checksum(&self.key, usage(self.is_acceptor())).and_then(|()| token.encode());
@@ -41,12 +44,14 @@ impl SecurityContext {
         let payload = self
             .opened(message)
             .map_err(|error| KerberosError::new(format!("its last message is not authentic: {error}")))?;
+        // The payload begins with a bit mask of security layers, and three bytes for a buffer size.
         match payload[..] {
             [layers, _, _, _, ..] if layers & NO_LAYER != 0 => Ok(()),
             _ => Err(KerberosError::new("it asks for a security layer, which Kafka does not have")),
         }
     }
 
+    /// Decrypts or verifies the other side's wrap token, and returns its payload.
     fn opened(&self, message: &[u8]) -> Result<Vec<u8>, rskrb5::spnego::Error> {
         let of_acceptor = !self.is_acceptor();
         let token = WrapToken::decode(message, of_acceptor)?;
@@ -55,7 +60,7 @@ impl SecurityContext {
         }
         // A sender may rotate what follows the header (RFC 4121, 4.2.5), and `rskrb5` undoes that only if it is sealed.
         let mut message = message.to_vec();
-        if let Some(body) = message.get_mut(16..).filter(|body| !body.is_empty()) {
+        if let Some(body) = message.get_mut(WRAP_HEADER_BYTES..).filter(|body| !body.is_empty()) {
             body.rotate_left(usize::from(token.rrc) % body.len());
         }
         let token = WrapToken::decode(&message, of_acceptor)?;

@@ -9,7 +9,7 @@ use crate::error::ConnectionError;
 use crate::frame::encode_frame;
 use crate::guard::{CheckedBytes, decode_request, decode_response};
 
-/// Kafka's code for the loggers of a node, as a resource in requests for configs (`ConfigResource.Type`). No metadata has it.
+/// Kafka's `ConfigResource.Type.BROKER_LOGGER`. Config requests can name it, but it never appears in the metadata.
 pub const BROKER_LOGGER_RESOURCE: i8 = 8;
 
 /// A request that is served.
@@ -50,7 +50,7 @@ pub(super) enum RequestDecodeError {
     Body { name: &'static str, version: i16, reason: String },
 }
 
-/// Generates the enumerations, and everything that depends on the type of request.
+/// Generates [`Request`], [`Response`] and every function that depends on the type of request, from the table below.
 macro_rules! apis {
     ($($name:ident($request:ident, $response:ident) $min:literal..=$max:literal, $who:ident;)+) => {
         /// All requests that are served, in the order of their API keys.
@@ -164,7 +164,7 @@ pub(super) enum RequestAudience {
     BrokersForClients,
     /// Clients, whose requests brokers forward.
     Clients,
-    /// Tools, which ask controllers about controllers, and brokers about brokers. These requests are not forwarded.
+    /// Admin tools, which send these requests directly to the node that they are about. They are not forwarded.
     Tools,
     /// Every client, to find out the supported versions and to authenticate.
     Anybody,
@@ -208,10 +208,10 @@ apis! {
 
 /// The entries of the ApiVersions response.
 pub fn advertised_api_versions() -> impl Iterator<Item = ApiVersion> {
-    let told = |api: &ServedApi| {
+    let to_entry = |api: &ServedApi| {
         ApiVersion::default().with_api_key(api.key).with_min_version(api.min).with_max_version(api.max)
     };
-    APIS.iter().map(told)
+    APIS.iter().map(to_entry)
 }
 
 /// Reads an ApiVersions response of this version, without its length; `None` if it is an error, or can't be read.
@@ -228,10 +228,10 @@ impl Request {
         let Some(start) = frame.first_chunk::<8>() else {
             return Err(RequestDecodeError::Header(format!("it has {} bytes", frame.len())));
         };
-        let [k0, k1, v0, v1, id @ ..] = *start;
-        let key = i16::from_be_bytes([k0, k1]);
-        let version = i16::from_be_bytes([v0, v1]);
-        let correlation_id = i32::from_be_bytes(id);
+        let [key_high, key_low, version_high, version_low, correlation_id @ ..] = *start;
+        let key = i16::from_be_bytes([key_high, key_low]);
+        let version = i16::from_be_bytes([version_high, version_low]);
+        let correlation_id = i32::from_be_bytes(correlation_id);
 
         let api = APIS.iter().find(|api| api.key == key).ok_or(RequestDecodeError::Unknown { key })?;
         if !(api.min..=api.max).contains(&version) {

@@ -51,22 +51,24 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
     fn has_cluster_action(&self, caller: &RequestCaller) -> bool;
 
-    /// What a connection from this address may not do, because the brokers refuse the address. `is_relay` is true at a
-    /// listener that stands in for one of theirs. By default no address is banned.
+    /// The ban that applies to this address because the brokers refuse connections from it, if any. `is_relay` is true
+    /// at a listener that stands in for a broker's. By default no address is banned.
     async fn find_ban(&self, _address: IpAddr, _is_relay: bool) -> Option<HostBan> {
         None
     }
 
-    /// Learns of a client that was turned away without [`Self::answer`]. It must be cheap. By default nothing is done.
+    /// Is called for a client that was refused without a call of [`Self::answer`]. It must be cheap. By default it does
+    /// nothing.
     fn note_refusal(&self, _refusal: ListenerRefusal) {}
 }
 
-/// What an address that the brokers refuse may not do at a controller.
+/// How far a controller restricts an address from which the brokers refuse connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HostBan {
-    /// Anything but log in and send the requests that only brokers send, because it may be a second address of a broker.
+    /// It may only log in and send inter-broker requests. Those are allowed because it may be a broker's second
+    /// address.
     AsClient,
-    /// Anything.
+    /// It may not connect at all.
     Total,
 }
 
@@ -90,7 +92,7 @@ pub(super) struct ReceivedFrame<'a> {
     pub(super) permit: LanePermit<'a>,
 }
 
-/// A request's share of its lane.
+/// The lane of a request, and the permit that it holds there if it is large.
 pub(super) struct LanePermit<'a> {
     kind: CallerKind,
     _held: Option<SemaphorePermit<'a>>,
@@ -131,7 +133,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
             self.slot.protect();
         }
 
-        // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
+        // End the session when its ticket expires, as a broker with `connections.max.reauth.ms` would. Brokers' own
+        // requests are exempt, because they must keep working while the KDC is down.
         if kind != CallerKind::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
             let reason = "its Kerberos ticket has expired";
             let code = MessageCode::TicketExpired;
@@ -139,11 +142,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
             return Err(ConnectionError::new(reason));
         }
 
-        // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
+        // Most callers need a permit before the body is read. A broker takes its permit afterwards, because if its
+        // connection is cut in the middle of a request, it must not hold a permit that other brokers are waiting for.
         let is_broker = kind == CallerKind::Broker;
-        let early = if is_broker { None } else { self.lanes.permit(kind, length).await };
+        let early_permit = if is_broker { None } else { self.lanes.permit(kind, length).await };
         let bytes = start.finish(&mut self.stream).await.map_err(ConnectionError::new)?;
-        let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
+        let held = if is_broker { self.lanes.permit(kind, length).await } else { early_permit };
         self.lanes.wait_for_turn(kind).await;
         Ok(Some(ReceivedFrame { bytes, audience, permit: LanePermit { kind, _held: held } }))
     }
@@ -175,7 +179,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         Ok(None)
     }
 
-    /// Reports a frame that can't be decoded to the service. `caller` is `None` before the login.
+    /// Notifies the service of a frame that can't be decoded. `caller` is `None` before the login.
     pub(super) fn note_unserved(&self, frame: &[u8], caller: Option<&RequestCaller>) {
         let principal = caller.map(|caller| &caller.principal);
         if let Some(refusal) = ListenerRefusal::of_unserved(frame, self.address.ip(), principal) {
@@ -183,14 +187,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         }
     }
 
-    /// Reports a frame to the service that only a broker could answer, and that is not relayed.
+    /// Notifies the service of a request that only a broker could answer, but that is not relayed.
     pub(super) fn note_not_relayed(&self, frame: &[u8], caller: &RequestCaller) {
         if let Some(refusal) = ListenerRefusal::of_request_for_broker(frame, caller) {
             self.service.note_refusal(refusal);
         }
     }
 
-    /// Reports a login that has ended before any credentials were checked to the service.
+    /// Notifies the service of a login that ended before any credentials were checked.
     pub(super) fn note_failed_login(&self) {
         self.service.note_refusal(ListenerRefusal::of_login(self.address.ip()));
     }
@@ -228,8 +232,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         let PendingRequest { response_context, request, permit } = pending;
         caller.client_id.clone_from(&response_context.client_id);
         let frame = encode(&response_context, &self.service.answer(caller, request, response_context.version).await)?;
-        // The permit is kept while sending, because responses that are not read take memory too. But a broker that was cut off
-        // must not hold up other brokers.
+        // The permit is normally held while sending, because responses that the client does not read take memory too.
+        // Callers with `ClusterAction` release it first, because a broker whose connection was cut must not hold up
+        // other brokers.
         if permit.kind.has_cluster_action() {
             drop(permit);
         }
@@ -290,7 +295,8 @@ pub(super) async fn authenticate_and_serve<S: AsyncRead + AsyncWrite + Unpin>(
         }
     }
     loop {
-        // Here brokers also send clients' requests, and Kafka's controllers would not end their sessions.
+        // A broker's session never expires here. It also carries the requests that the broker forwards for clients, and
+        // Kafka's own controllers would not end it either.
         if exchange.ticket_end.is_some() && exchange.service.has_cluster_action(&caller) {
             exchange.ticket_end = None;
         }

@@ -49,8 +49,8 @@ impl ForwardedRequest {
         Ok(Self { response_context, request, caller })
     }
 
-    /// The client and its request in an envelope that [`Self::open`] refuses with UNSUPPORTED_VERSION; `None` if no client
-    /// sends such a request.
+    /// Describes the client and the request in an envelope that [`Self::open`] refuses with UNSUPPORTED_VERSION.
+    /// Returns `None` if the request is not one that clients send.
     pub fn describe_unserved(envelope: &EnvelopeRequest) -> Option<ListenerRefusal> {
         let (principal, _) = principal(envelope.request_principal.clone()?)?;
         ListenerRefusal::of_unserved(&envelope.request_data, address(&envelope.client_host_address)?, Some(&principal))
@@ -80,14 +80,15 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
     <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
-/// Decodes the format of `DefaultKafkaPrincipalBuilder`.
+/// Decodes a principal in the format of `DefaultKafkaPrincipalBuilder`. The flag says whether the client authenticated
+/// with a delegation token.
 fn principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
     if bytes.try_get_i16().ok()? != PRINCIPAL_VERSION {
         return None;
     }
     let mut bytes = CheckedBytes::new(bytes);
     let data = DefaultPrincipalData::decode(&mut bytes, PRINCIPAL_VERSION).ok()?;
-    // A certificate can identify its owner in other fields than the subject; then the name is empty.
+    // An empty name is allowed, because a certificate may have an empty subject and identify its owner in other fields.
     if bytes.remaining() != 0 || data._type.is_empty() {
         return None;
     }

@@ -1,4 +1,4 @@
-//! The response to a request that failed as a whole: it has the error in every place where an error fits.
+//! The response to a request that failed as a whole. The error is repeated for each topic, partition or resource in it.
 
 use kafka_common::KafkaError;
 use kafka_protocol::messages::*;
@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::convert::text;
 use crate::server::{Request, Response};
 
-/// The response in `version` of the request.
+/// Builds the response that fails all of `request` with `error`. `version` is the version of the request.
 pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Response {
     let code: i16 = error.code();
     let message: Option<StrBytes> = Some(text(error.name()));
@@ -66,7 +66,7 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
         }
         Request::AlterPartitionReassignments(request) => {
             use alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse};
-            // Kafka's own client expects a result for each.
+            // Kafka's own client expects a result for each partition.
             let topics = request.topics.iter().map(|topic| {
                 let partitions = topic.partitions.iter().map(|partition| {
                     ReassignablePartitionResponse::default()

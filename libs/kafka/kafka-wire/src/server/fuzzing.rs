@@ -1,4 +1,4 @@
-//! Whole connections whose bytes are known in advance.
+//! Fuzzing entry points for the server, which run whole connections with scripted input.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
@@ -51,7 +51,7 @@ impl RequestHandler for RefusingService {
     }
 }
 
-/// A broker with the bytes that it sends on each of its connections, the last one first.
+/// A fake broker. It has one scripted stream for each connection that will be opened, in reverse order.
 struct ScriptedBroker(Mutex<Vec<Box<dyn ConnectionStream>>>);
 
 #[async_trait]
@@ -136,8 +136,8 @@ pub async fn serve_connection(client: &[u8], requires_login: bool) {
     drop(authenticate_and_serve(exchange, caller, login).await);
 }
 
-/// Serves a `client` at a listener among the brokers, with SASL. `broker` has what a broker sends on each connection that the
-/// controller opens: the first is the client's, and the second asks who owns an OAuth token.
+/// Serves a `client` at a relay listener with SASL. `broker` has the bytes that a broker sends on each connection that
+/// the controller opens: the first relays the client's requests, and the second asks who owns an OAuth token.
 pub async fn relay_connection(client: &[u8], broker: [&[u8]; 2]) {
     let Ok((slot, _)) = ConnectionSlots::new(1, 1).take(CLIENT.ip()) else { return };
     let lanes = RequestLanes::default();

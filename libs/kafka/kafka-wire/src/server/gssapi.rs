@@ -23,8 +23,8 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     handshake: &ResponseContext,
     acceptor: &TicketAcceptor,
 ) -> Result<KafkaPrincipal, ConnectionError> {
-    let agreed = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
-    exchange.answer(handshake, &Response::SaslHandshake(agreed)).await?;
+    let handshake_response = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
+    exchange.answer(handshake, &Response::SaslHandshake(handshake_response)).await?;
 
     let (mut response_context, mut message) = read_message(exchange).await?;
     let user = match acceptor.accept(&message, SystemTime::now()) {
@@ -46,8 +46,9 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
         tokio::time::sleep(FAILED_LOGIN_DELAY).await;
     }
     // The reason may name files and keys, which an unauthenticated client must not learn.
-    let said = user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
-    exchange.answer(&response_context, &Response::SaslAuthenticate(authenticate_response(said))).await?;
+    let outcome_for_client =
+        user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
+    exchange.answer(&response_context, &Response::SaslAuthenticate(authenticate_response(outcome_for_client))).await?;
     user.map_err(|why| ConnectionError::new(format!("authentication with Kerberos failed: {why}")))
 }
 
@@ -55,13 +56,13 @@ async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut RequestExchange<'_, S>,
 ) -> Result<(ResponseContext, Bytes), ConnectionError> {
     let late = |_| ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs()));
-    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
-    let asked = asked.ok_or_else(|| {
+    let pending = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
+    let pending = pending.ok_or_else(|| {
         exchange.note_failed_login();
         ConnectionError::new("it abandoned its Kerberos login, probably because it got no ticket for this host")
     })?;
-    match asked.request {
-        Request::SaslAuthenticate(request) => Ok((asked.response_context, request.auth_bytes)),
+    match pending.request {
+        Request::SaslAuthenticate(request) => Ok((pending.response_context, request.auth_bytes)),
         other => Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name()))),
     }
 }

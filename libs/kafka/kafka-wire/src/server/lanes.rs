@@ -1,8 +1,8 @@
 //! Keeps the requests of different kinds of clients from waiting for each other.
 //!
-//! Decoding and answering a request takes several times its size, and CPU time, before it is known whether the client may
-//! ask for it. So each kind of client has a lane of its own, with a few permits for large requests. In the lanes of clients
-//! that may have no rights at all, requests also take turns.
+//! Decoding and answering a request costs CPU time, and several times its size in memory, before we know whether the
+//! client is authorized. So each kind of client has its own lane, with a few permits for large requests. In the lanes
+//! of clients without `ClusterAction`, requests also proceed one at a time.
 
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
@@ -20,9 +20,10 @@ pub(super) enum CallerKind {
     Unauthenticated,
     /// It lacks `ClusterAction`.
     User,
-    /// It has `ClusterAction`, and asks what clients ask. That may wait for ZooKeeper, which must not delay brokers.
+    /// It has `ClusterAction`, but the request is not a broker's own. Such a request may have to wait for ZooKeeper, so
+    /// it gets a separate lane in order not to delay brokers.
     Trusted,
-    /// It has `ClusterAction`, and asks what only brokers ask for themselves.
+    /// It has `ClusterAction`, and the request is one that only brokers send on their own behalf.
     Broker,
 }
 
@@ -63,8 +64,8 @@ impl RequestLanes {
         if bytes > LARGE_ABOVE { self.0[kind as usize].large.acquire().await.ok() } else { None }
     }
 
-    /// Lets the requests of strangers and of users go on one at a time, each after all other tasks that are ready. So a
-    /// broker waits for one of them, and not for one from each connection.
+    /// Lets the requests of clients without `ClusterAction` proceed one at a time, and yields to all other ready tasks
+    /// before each. So a broker's request waits behind one such request, instead of one from every connection.
     pub(super) async fn wait_for_turn(&self, kind: CallerKind) {
         if !kind.has_cluster_action() {
             let _turn = self.0[kind as usize].turn.lock().await;

@@ -23,9 +23,10 @@ use crate::network::{ConnectionStream, NetworkListener, NetworkTransport};
 /// clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListenerLimits {
-    /// The most connections (inclusive): `max.connections`. A broker in KRaft mode has about five. Once the limit is
-    /// reached, a new connection replaces the longest idle one of the address that has the most. A broker's is never
-    /// replaced: one on which a principal with `ClusterAction` has sent a request that only brokers send.
+    /// The most connections (inclusive): `max.connections`. A broker in KRaft mode opens about five. At the limit, a
+    /// new connection replaces the longest idle connection of the address that has the most. Brokers' connections are
+    /// never replaced. A connection counts as a broker's once a principal with `ClusterAction` has sent a request on it
+    /// that only brokers send.
     pub connections_max: usize,
     /// The most connections from one address (inclusive): `max.connections.per.ip`. A new one replaces another in the
     /// same way.
@@ -52,8 +53,9 @@ pub struct ListenerPort {
     _accepting: JoinSet<()>,
 }
 
-/// Listens at `address` (`host:port`; port 0 for any free port), and `service` answers. Must be called within a tokio
-/// runtime. A connection counts from its first byte on, and is closed if the TLS handshake or authentication fails.
+/// Listens at `address` (`host:port`; port 0 for any free port), and passes requests to `service`. Must be called
+/// within a tokio runtime. A connection counts towards the limits as soon as it is accepted, and is closed if the TLS
+/// handshake or authentication fails.
 ///
 /// # Errors
 /// The address can't be resolved, or is in use.
@@ -67,10 +69,13 @@ pub async fn listen(
     open(network, address, service, limits, ConnectionMode { security, relay_options: None }).await
 }
 
-/// As [`listen`], but acts as one of the brokers: requests that are not for a controller are relayed to one of the
-/// `relay_targets`. With [`ClientLogin::Sasl`] a broker checks the clients' credentials. With
-/// [`ClientLogin::Certificate`] it could not see them, so requests that are not for a controller end the connection.
-/// The same holds for a client that authenticates with Kerberos. Only TLS and Kerberos are used from `security`.
+/// Like [`listen`], but stands in for a broker: requests that are not meant for a controller are relayed to one of the
+/// `relay_targets`. With [`ClientLogin::Sasl`], that broker checks the client's credentials.
+///
+/// A certificate ([`ClientLogin::Certificate`]) or a Kerberos ticket can't be passed on to a broker. For such clients
+/// nothing is relayed, and a request that needs a broker ends the connection.
+///
+/// Only the TLS and Kerberos settings of `security` are used.
 ///
 /// # Errors
 /// As [`listen`].
@@ -202,7 +207,7 @@ async fn accept(
                 "refused a connection: {full}, because they are brokers'. Raise max.connections or max.connections.per.ip"
             ),
         }
-        // Otherwise a flood would displace new connections before they have had a turn.
+        // Yield, or a flood of connections would displace new ones before their tasks have run for the first time.
         tokio::task::yield_now().await;
     }
 }

@@ -85,7 +85,8 @@ impl PlainUsers {
     }
 }
 
-/// Logs a failed login, and reports it to the service. `user` must not be text that a client has typed unchecked, because it may be a misplaced password.
+/// Logs a failed login, and reports it to the service. Pass `user` only if it is a known user's name, because what a
+/// client has typed there may be its password.
 pub(super) fn record_failed_login(
     service: &dyn RequestHandler,
     address: SocketAddr,
@@ -100,7 +101,7 @@ pub(super) fn record_failed_login(
     service.note_refusal(ListenerRefusal::of_login(address.ip()));
 }
 
-/// Compares in constant time.
+/// Compares two passwords in constant time, by comparing HMACs that use them as keys. An empty one never matches.
 fn is_same(known: &str, given: &str) -> bool {
     const LABEL: &[u8] = b"password";
     !given.is_empty()
@@ -114,40 +115,41 @@ fn is_same(known: &str, given: &str) -> bool {
 pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut RequestExchange<'_, S>,
     login: &OwnLogin,
-    stranger: &RequestCaller,
+    caller: &RequestCaller,
 ) -> Result<Option<KafkaPrincipal>, ConnectionError> {
     let late = |_| Err(ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs())));
-    timeout(LOGIN_WITHIN, answer_until_logged_in(exchange, login, stranger)).await.unwrap_or_else(late)
+    timeout(LOGIN_WITHIN, answer_until_logged_in(exchange, login, caller)).await.unwrap_or_else(late)
 }
 
 /// As [`log_in`], without a time limit.
 async fn answer_until_logged_in<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut RequestExchange<'_, S>,
     login: &OwnLogin,
-    stranger: &RequestCaller,
+    caller: &RequestCaller,
 ) -> Result<Option<KafkaPrincipal>, ConnectionError> {
-    let mut agreed = false;
+    let mut is_agreed = false;
     while let Some(PendingRequest { response_context, request, permit }) = exchange.read_request(None).await? {
         let answer = match &request {
-            Request::ApiVersions(_) => exchange.service.answer(stranger, request, response_context.version).await,
-            Request::SaslHandshake(wanted) if !agreed => {
+            Request::ApiVersions(_) => exchange.service.answer(caller, request, response_context.version).await,
+            Request::SaslHandshake(wanted) if !is_agreed => {
                 let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
-                agreed = *wanted.mechanism == *mechanism;
-                if agreed && let OwnLogin::Kerberos(acceptor) = login {
-                    // A stranger must not keep a permit while the login waits for another one.
+                is_agreed = *wanted.mechanism == *mechanism;
+                if is_agreed && let OwnLogin::Kerberos(acceptor) = login {
+                    // An unauthenticated client must not hold this permit while the login's next request waits for
+                    // another.
                     drop(permit);
                     return super::gssapi::log_in(exchange, &response_context, acceptor).await.map(Some);
                 }
-                if !agreed {
+                if !is_agreed {
                     exchange.note_failed_login();
                 }
-                let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
+                let code = if is_agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
                 Response::SaslHandshake(
                     SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(mechanism)]),
                 )
             }
             Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. })
-                if agreed && let OwnLogin::Plain(users) = login =>
+                if is_agreed && let OwnLogin::Plain(users) = login =>
             {
                 return check_password(exchange, &response_context, users, auth_bytes).await.map(Some);
             }
@@ -170,20 +172,20 @@ async fn check_password<S: AsyncRead + AsyncWrite + Unpin>(
     users: &PlainUsers,
     message: &[u8],
 ) -> Result<KafkaPrincipal, ConnectionError> {
-    let who = users.authenticate(message);
-    if let Err(reason) = who {
+    let outcome = users.authenticate(message);
+    if let Err(reason) = outcome {
         record_failed_login(exchange.service, exchange.address, PLAIN, users.known_name(message), reason);
         tokio::time::sleep(FAILED_LOGIN_DELAY).await;
     }
-    exchange.answer(response_context, &Response::SaslAuthenticate(authenticate_response(who))).await?;
-    match who {
+    exchange.answer(response_context, &Response::SaslAuthenticate(authenticate_response(outcome))).await?;
+    match outcome {
         Ok(name) => Ok(KafkaPrincipal::user(name)),
         Err(why) => Err(ConnectionError::new(format!("authentication failed: {why}"))),
     }
 }
 
-pub(super) fn authenticate_response<T>(who: Result<T, &str>) -> SaslAuthenticateResponse {
-    match who {
+pub(super) fn authenticate_response<T>(outcome: Result<T, &str>) -> SaslAuthenticateResponse {
+    match outcome {
         Ok(_) => SaslAuthenticateResponse::default().with_error_message(None),
         Err(why) => SaslAuthenticateResponse::default()
             .with_error_code(KafkaError::SaslAuthenticationFailed.code())

@@ -1,4 +1,5 @@
-//! The refusals that no response of a [`RequestHandler`](super::RequestHandler) shows.
+//! Refusals that happen in the listener, and so never appear in a response of a
+//! [`RequestHandler`](super::RequestHandler).
 
 use std::net::IpAddr;
 
@@ -35,14 +36,15 @@ impl ListenerRefusal {
         Some(Self { kind: format!("{name}.v{version}"), address, principal: principal.cloned() })
     }
 
-    /// A request at which the connection is closed, so that the client asks a broker; `None` if it is not a client's.
-    /// It is named after Kafka's retriable error for a lost connection, because most clients recover from it.
+    /// A request that is refused by closing the connection, so that the client retries at a broker; `None` if it is not
+    /// a client's request. It is reported as Kafka's retriable NETWORK_EXCEPTION, because most clients recover from it.
     pub(super) fn of_request_for_broker(frame: &[u8], caller: &RequestCaller) -> Option<Self> {
         let (name, _) = identify_client_request(frame)?;
         Some(Self::of_caller(format!("{name}.NETWORK_EXCEPTION"), caller))
     }
 
-    /// An Envelope that is refused as a whole, so that only the broker knows the client.
+    /// An Envelope that is refused as a whole. The client inside is unknown, so the forwarding broker is recorded
+    /// instead.
     pub fn of_envelope(error: KafkaError, broker: &RequestCaller) -> Self {
         Self::of_caller(format!("Envelope.{error}"), broker)
     }
@@ -54,9 +56,9 @@ impl ListenerRefusal {
 
 /// The name and the version of the request in this frame, unless only brokers and controllers send it.
 fn identify_client_request(frame: &[u8]) -> Option<(String, i16)> {
-    let [k0, k1, v0, v1] = *frame.first_chunk()?;
-    let key = i16::from_be_bytes([k0, k1]);
-    let version = i16::from_be_bytes([v0, v1]);
+    let [key_high, key_low, version_high, version_low] = *frame.first_chunk()?;
+    let key = i16::from_be_bytes([key_high, key_low]);
+    let version = i16::from_be_bytes([version_high, version_low]);
     if !(0..KEY_EXCLUSIVE).contains(&key) || !(0..VERSION_EXCLUSIVE).contains(&version) {
         return None;
     }

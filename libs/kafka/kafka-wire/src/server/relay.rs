@@ -1,10 +1,12 @@
-//! A listener that acts as one of the brokers'.
+//! The relay: a controller's listener that stands in for a broker's.
 //!
-//! Brokers without migration settings, and all of their clients, treat a controller as one of the brokers, and send it
-//! any request that brokers get. Requests for a controller, and those about this node (`scope.rs`), are answered here. All others
-//! are relayed to a broker, byte for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
-//! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are issued
-//! for this host, are checked here (`local_login.rs`).
+//! Brokers without migration settings, and all of their clients, take the controller for one of the brokers, so they
+//! may send it any request. Requests for a controller, and those about this node (`scope.rs`), are answered here. All
+//! others are relayed to a broker byte for byte, and so are its responses, except for the list of brokers
+//! (`listing.rs`).
+//!
+//! Authentication is relayed too, so the broker checks the credentials and knows who the client is. Only certificates
+//! and Kerberos tickets are checked here (`local_login.rs`), because they can't be passed on to another host.
 //!
 //! The broker sees this controller's address, not the client's. So if an ACL may name a host for the client's user, only the
 //! login is relayed.
@@ -46,14 +48,15 @@ use crate::error::ConnectionError;
 use crate::kerberos::{GSSAPI, TicketAcceptor};
 use crate::network::ConnectionStream;
 
-/// The maximum number of response bytes that are inspected. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
-/// list of brokers some dozens for each.
+/// The most bytes of a response that are inspected. Responses to SaslAuthenticate and ApiVersions have a few hundred
+/// bytes, and the list in a Metadata response has a few dozen per broker.
 const INSPECTED_BYTES_MAX: usize = 256 << 10;
 
-/// How long a broker may take to accept a request, which holds its permit until then.
+/// How long a broker may take to accept a relayed request. The request holds its permit during that time.
 const ACCEPTED_WITHIN: Duration = Duration::from_secs(30);
 
-/// How long a broker may take to show that a session lasts. If it is paused, the client has to connect and authenticate again.
+/// How long a broker may take to confirm that a client's session is still valid. If the broker is too slow, the client
+/// has to connect and authenticate again.
 const SESSION_CHECK_MAX: Duration = Duration::from_secs(10);
 
 /// The brokers to which requests are relayed.
@@ -68,7 +71,7 @@ pub trait RelayTargets: Send + Sync + 'static {
     /// There is no broker, or it can't be reached: the reason.
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError>;
 
-    /// The requests that a broker supports, which this controller asks for as itself.
+    /// Asks a broker which requests it supports, using this controller's own credentials.
     ///
     /// # Errors
     /// As [`Self::connect`].
@@ -77,20 +80,24 @@ pub trait RelayTargets: Send + Sync + 'static {
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
     fn has_better_broker(&self, than: NodeId) -> bool;
 
-    /// Whether the rights of this user at a broker may depend on the client's address; `None` if only the broker knows the user.
+    /// Whether this user's rights at a broker may depend on the client's address. `user` is `None` if only the broker
+    /// knows who the client is.
     fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool;
 
-    /// Whether any broker in ZooKeeper mode can carry this request out, but no controller, which lacks its authorizer or principal builder.
+    /// Whether this request needs a custom authorizer or principal builder, so that any broker in ZooKeeper mode can
+    /// carry it out, but a controller can't.
     fn needs_brokers_classes(&self, request: &Request, user: &KafkaPrincipal) -> bool;
 
     /// The response to a request for Metadata without topics, for a client whose requests are not relayed; `None` unless brokers
     /// send their clients to this controller.
     async fn list_brokers(&self) -> Option<MetadataResponse>;
 
-    /// This controller as clients are to see it among the brokers; `None` unless brokers send their clients to it.
+    /// This controller's entry for the list of brokers that clients get; `None` unless brokers send their clients to
+    /// it.
     async fn describe_self(&self) -> Option<MetadataResponseBroker>;
 
-    /// The user that brokers take a client for if it logs in with this delegation token; `None` if there is no such token.
+    /// The principal that brokers give a client that logs in with this delegation token; `None` if there is no such
+    /// token.
     fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal>;
 }
 
@@ -101,11 +108,11 @@ enum RequestTarget {
     Brokers,
 }
 
-/// `known` is true if the client's identity is known. Otherwise, clients' requests for a controller are relayed to a
-/// broker, which knows the client, and includes its identity when it forwards the request.
-fn route_request(frame: &[u8], known: bool) -> RequestTarget {
+/// Decides who answers a request. A client's request for a controller is answered here only if we know who the client
+/// is. Otherwise it is relayed to a broker, which does know, and forwards the request with the client's identity.
+fn route_request(frame: &[u8], is_user_known: bool) -> RequestTarget {
     match asked_by(frame) {
-        Some(RequestAudience::Clients) if known => RequestTarget::Controller,
+        Some(RequestAudience::Clients) if is_user_known => RequestTarget::Controller,
         Some(RequestAudience::Brokers) if is_asked_of_zookeepers_controller(frame) => RequestTarget::Controller,
         _ => RequestTarget::Brokers,
     }
@@ -120,8 +127,8 @@ fn is_asked_of_zookeepers_controller(frame: &[u8]) -> bool {
     frame.first_chunk().is_some_and(|key| KEYS.contains(&i16::from_be_bytes(*key)))
 }
 
-/// Clients send a change of the brokers' configs to any broker, and only a broker can tell whether it could apply the
-/// change (`ConfigAdminManager.preprocess`). Kafka's controllers rely on that, too.
+/// Whether the request changes the config of a broker. Such a request should go through a broker, because only a broker
+/// can validate the change (`ConfigAdminManager.preprocess`). Kafka's own controllers rely on that too.
 fn changes_brokers_configs(request: &Request) -> bool {
     let broker = ConfigResourceType::Broker.code();
     match request {
@@ -133,8 +140,8 @@ fn changes_brokers_configs(request: &Request) -> bool {
     }
 }
 
-/// Fails for a request that needs the brokers' Java classes. Kafka's Java client sends it to any node, and asks another one if the
-/// connection ends, but not after a refusal.
+/// Fails, which closes the connection, if the request needs the brokers' Java classes. Kafka's Java client sends such a
+/// request to any node. It tries another node if the connection is closed, but not if it gets an error response.
 fn leave_to_brokers(
     request: &Request,
     user: &KafkaPrincipal,
@@ -187,13 +194,13 @@ impl UpstreamConnection {
 
     /// Whether the broker still answers this client. It closes the connection at the first request after the end of a session.
     async fn is_still_answering(&mut self) -> bool {
-        // Version 0, which has no body, with the correlation id 0 and an empty client id.
+        // An ApiVersions request in version 0, which has no body, with correlation id 0 and an empty client id.
         let frame = [&ApiVersionsRequest::KEY.to_be_bytes()[..], &[0; 8]].concat();
         let asked = async { self.send(&frame.into()).await.is_ok() && self.read_response().await.is_ok() };
         timeout(SESSION_CHECK_MAX, asked).await.unwrap_or(false)
     }
 
-    /// Relays a response of any length. `edit` may replace its beginning, of which it gets `inspected_max` bytes at most.
+    /// Relays a response of any length. `edit` sees at most its first `inspected_max` bytes, and may replace them.
     async fn relay_response(
         &mut self,
         to: &mut (impl AsyncWrite + Unpin),
@@ -211,8 +218,8 @@ impl UpstreamConnection {
         let start = edit(&start).unwrap_or(start);
         let length = u32::try_from(start.len() + rest).map_err(|error| ended(std::io::Error::other(error)))?;
         to.write_all(&[&length.to_be_bytes(), &start[..]].concat()).await.map_err(ended)?;
-        let handed = tokio::io::copy(&mut (&mut self.stream).take(rest as u64), to).await.map_err(ended)?;
-        if handed < rest as u64 {
+        let copied = tokio::io::copy(&mut (&mut self.stream).take(rest as u64), to).await.map_err(ended)?;
+        if copied < rest as u64 {
             return Err(ConnectionError::new(format!(
                 "broker {} closed the connection in the middle of a response",
                 self.id
@@ -241,27 +248,27 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let frame = exchange.read_frame(logged_in_caller).await?;
         let Some(frame) = frame else { return Ok(()) };
         if is_newer_api_versions(&frame.bytes) {
-            // This answers with the versions that the client can try instead.
+            // `decode` responds with the versions of ApiVersions that the client can try instead.
             exchange.decode(frame).await?;
             continue;
         }
 
         let ReceivedFrame { bytes: frame, audience, permit } = frame;
-        // A token's owner may have become known during the wait.
-        let known = login.identify(&mut caller, relay_targets) || !sasl;
-        let known_user = known.then_some(&caller.principal);
+        // Identify again, because a delegation token may have reached the log while we waited for this frame.
+        let is_user_known = login.identify(&mut caller, relay_targets) || !sasl;
+        let known_user = is_user_known.then_some(&caller.principal);
         let is_for_anybody = audience == Some(RequestAudience::Anybody);
         let may_relay = is_for_anybody || !relay_targets.may_authorize_by_host(known_user);
         let scope = RequestScope::of_frame(&frame);
 
         // Requests that this controller answers.
-        let is_for_own_settings = known && !may_relay && asks_for_own_settings(&frame, relay_targets);
-        if is_for_own_settings || route_request(&frame, known) == RequestTarget::Controller {
-            let known_caller = known.then_some(&caller);
+        let is_for_own_settings = is_user_known && !may_relay && asks_for_own_settings(&frame, relay_targets);
+        if is_for_own_settings || route_request(&frame, is_user_known) == RequestTarget::Controller {
+            let known_caller = is_user_known.then_some(&caller);
             let (response_context, request) = Request::read(frame.clone())
                 .inspect_err(|_| exchange.note_unserved(&frame, known_caller))
                 .map_err(ConnectionError::new)?;
-            if !known {
+            if !is_user_known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(ConnectionError::new(format!("{} is not answered: {why}", request.name())));
             }
@@ -278,9 +285,9 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             }
         }
 
-        // Requests for a broker that must not be relayed, or need not be.
+        // From here on the request is for a broker. First come those that must not be relayed, or need not be.
         if !may_relay {
-            if known && let Some(list) = answer_without_broker(&frame, relay_targets).await {
+            if is_user_known && let Some(list) = answer_without_broker(&frame, relay_targets).await {
                 exchange.send_raw_response(&list).await?;
                 continue;
             }
@@ -289,24 +296,28 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         }
         if scope == RequestScope::NodeReplicas {
             exchange.note_not_relayed(&frame, &caller);
-            // Produce may not expect a response, and a client that knows the leaders sends none of these here.
+            // Close the connection instead of responding, because Produce with `acks=0` expects no response. A client
+            // that knows the leaders sends none of these requests here.
             return Err(ConnectionError::new("a controller has no replicas, and does not accept messages"));
         }
-        // A client that has not tried to log in is left to the broker, which ends the connection.
-        if (known || login == LoginProgress::Unknown)
+        // Requests for this node's groups, transactions or log directories get an empty list. That excludes a client
+        // that has not finished a login: its request is relayed, and the broker closes the connection.
+        if (is_user_known || login == LoginProgress::Unknown)
             && let Some(list) = empty_list(&frame)
         {
             exchange.send_raw_response(&list).await?;
             continue;
         }
+        // End the connection, so that the client reconnects and is relayed to the better broker.
         if upstream.as_ref().is_some_and(|broker| relay_targets.has_better_broker(broker.id)) {
             return Ok(());
         }
 
-        // A Kerberos ticket is for this host, so no broker could check it.
-        let asked = if is_for_anybody { Request::read(frame.clone()).ok() } else { None };
+        // ApiVersions and the SASL requests are decoded, because we follow them. Others are relayed as they are.
+        let setup_request = if is_for_anybody { Request::read(frame.clone()).ok() } else { None };
+        // A Kerberos ticket is issued for this host, so no broker could check it.
         if let Some(acceptor) = kerberos
-            && let Some((response_context, Request::SaslHandshake(wanted))) = &asked
+            && let Some((response_context, Request::SaslHandshake(wanted))) = &setup_request
             && *wanted.mechanism == *GSSAPI
         {
             drop((upstream, permit, frame));
@@ -317,18 +328,20 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
 
         // Everything else goes to a broker.
         if !is_for_anybody {
-            // Consumers send Fetch too, which has counted as a request of brokers up to here.
+            // Fetch has passed the ban so far as a request of brokers, but consumers send it too.
             exchange.refuse_if_banned()?;
         }
         if has_assumed_versions {
-            // A broker that has come since may not support the version that the client has chosen.
+            // The client chose its versions from a list that we made up while no broker was reachable. A broker that
+            // has started since may not support them, so make the client reconnect.
             return Ok(());
         }
         let connected = match upstream.take() {
             Some(connected) => connected,
-            None => match (relay_targets.connect().await, &asked) {
+            None => match (relay_targets.connect().await, &setup_request) {
                 (Ok(connected), _) => connected,
-                // The last live broker may be asking while it shuts down.
+                // No broker is reachable. Answer anyway, because the caller may be the last live broker, which is
+                // shutting down.
                 (Err(_), Some((response_context, Request::ApiVersions(_)))) if !sasl || kerberos.is_some() => {
                     has_assumed_versions = true;
                     let response = Response::ApiVersions(merge_api_versions(assumed_versions()));
@@ -352,7 +365,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
 
         let idle_max = exchange.idle_max;
         let responding = async {
-            match asked {
+            match setup_request {
                 Some((response_context, Request::ApiVersions(_))) => {
                     relay_api_versions(connected, &mut exchange, &response_context, &mut versions).await
                 }
@@ -368,7 +381,8 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 None => {
                     login.note_unread_frame(&frame);
                     let version = metadata_version(&frame);
-                    // The response takes little memory, however long the broker or the client take with it.
+                    // Release the permit now. The response is streamed, so it takes little memory however long it
+                    // takes.
                     drop((frame, permit));
                     relay_other_response(connected, &mut exchange.stream, version, relay_targets).await
                 }
@@ -381,8 +395,8 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// Whether the client's session still lasts. `None` if only a broker knows, and the client has to reconnect to get one that can be
-/// asked.
+/// Whether the client's session is still valid. Returns `None` if only the broker knows, but that broker can't or
+/// shouldn't be asked, so that the client has to reconnect.
 async fn check_session(
     end: SessionEnd,
     upstream: Option<&mut UpstreamConnection>,
@@ -409,11 +423,11 @@ async fn relay_api_versions<S: AsyncRead + AsyncWrite + Unpin>(
     versions: &mut Option<ApiVersionsResponse>,
 ) -> Result<(), ConnectionError> {
     let answer = broker.read_response().await?;
-    let Some(theirs) = read_api_versions(&answer, response_context.version) else {
+    let Some(of_broker) = read_api_versions(&answer, response_context.version) else {
         return exchange.send_raw_response(&answer).await;
     };
-    *versions = Some(theirs.clone());
-    exchange.answer(response_context, &Response::ApiVersions(merge_api_versions(theirs))).await
+    *versions = Some(of_broker.clone());
+    exchange.answer(response_context, &Response::ApiVersions(merge_api_versions(of_broker))).await
 }
 
 /// Relays the response to a SASL `request`, and advances `login` by it.
@@ -450,8 +464,9 @@ async fn relay_other_response(
     broker.relay_response(client, 0, |_| None).await
 }
 
-/// From version 5 on, ApiVersions names the node that the client means (KIP-1242). A broker would find another id than its own there,
-/// and have the client drop all its connections.
+/// Whether this is ApiVersions in a version that we don't serve. It must not be relayed, because from version 5 on it
+/// names the node that the client expects (KIP-1242). A broker would see an id other than its own, and make the client
+/// drop all of its connections.
 fn is_newer_api_versions(frame: &Bytes) -> bool {
     frame.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes())
         && matches!(Request::read(frame.clone()), Err(RequestDecodeError::ApiVersions { .. }))
@@ -467,8 +482,9 @@ fn is_controller_api(key: i16) -> bool {
     route_request(&key.to_be_bytes(), true) == RequestTarget::Controller
 }
 
-/// The versions to show while no broker can be asked: every request of Kafka's. A client retries after a closed connection,
-/// but a request that is not supported is fatal for a consumer or a transactional producer.
+/// The versions to advertise while no broker can be asked: all versions of all of Kafka's requests. Claiming too much
+/// is safer, because a client retries after a closed connection, whereas an unsupported request is fatal for a consumer
+/// or a transactional producer.
 fn assumed_versions() -> ApiVersionsResponse {
     let any_version =
         |key: ApiKey| ApiVersion::default().with_api_key(key as i16).with_max_version(key.valid_versions().max);
@@ -479,7 +495,7 @@ fn assumed_versions() -> ApiVersionsResponse {
 fn merge_api_versions(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
     let is_ours = |key| is_controller_api(key) || key == ApiKey::ApiVersions as i16;
     let mut all: Vec<_> = theirs.api_keys.iter().filter(|api| !is_ours(api.api_key)).cloned().collect();
-    // The response may have to come from `answer_without_broker`.
+    // Offer only the versions of DescribeLogDirs that we can encode, because `answer_without_broker` may answer it.
     for api in all.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {
         api.max_version = api.max_version.min(DescribeLogDirsResponse::VERSIONS.max);
     }

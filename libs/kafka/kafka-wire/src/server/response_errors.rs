@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::Response;
 
 impl Response {
-    /// The error codes other than 0 in the response to a client's request. Responses to the brokers' own requests, and
-    /// to the steps before a login, have none here.
+    /// The error codes other than 0 in the response to a client's request. The set is always empty for responses to the
+    /// brokers' own requests, to Envelope, to ApiVersions, and to SASL requests.
     pub fn client_error_codes(&self) -> BTreeSet<i16> {
         let mut codes = BTreeSet::new();
         match self {

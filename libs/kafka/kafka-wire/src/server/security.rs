@@ -60,7 +60,7 @@ pub fn certificate_principal(files: &ListenerFiles) -> Result<KafkaPrincipal> {
     Err(crate::not_compiled_in("reading certificates"))
 }
 
-/// Whether Kafka's clients take the certificate in these files for that of `host`.
+/// Whether Kafka's clients would accept the certificate in these files as valid for `host`.
 ///
 /// # Errors
 /// As [`ListenerSecurity::with_tls`].
@@ -83,7 +83,7 @@ pub struct ListenerSecurity {
 }
 
 impl ListenerSecurity {
-    /// The same, with TLS.
+    /// Adds TLS.
     ///
     /// # Errors
     /// `Invalid`: a file can't be used, with the reason. `Unsupported`: TLS is not compiled in (feature `tls`).
@@ -95,8 +95,8 @@ impl ListenerSecurity {
         Err(crate::not_compiled_in("a listener for brokers with TLS"))
     }
 
-    /// The same, with users: clients must authenticate as one of them with SASL PLAIN. Client certificates no longer
-    /// determine the principal then.
+    /// Requires clients to authenticate as one of these users with SASL PLAIN. Client certificates then no longer
+    /// determine the principal.
     #[must_use]
     pub fn with_users(mut self, users: PlainUsers) -> Self {
         self.login = Some(OwnLogin::Plain(users));

@@ -44,6 +44,7 @@ pub(super) fn subject(certificate: &[u8]) -> Option<String> {
     if signed.first() == Some(&tag::VERSION) {
         read_content(&mut signed, tag::VERSION)?;
     }
+    // Skips the serial number.
     read_content(&mut signed, tag::INTEGER)?;
     // Skips the signature algorithm, the issuer, and the validity.
     for _ in 0..3 {
@@ -91,6 +92,7 @@ struct DerElement<'a> {
 fn read_element<'a>(bytes: &mut &'a [u8]) -> Option<DerElement<'a>> {
     let all = *bytes;
     let [tag, first, rest @ ..] = all else { return None };
+    // These bits announce a tag of several bytes.
     if tag & 0x1f == 0x1f {
         return None;
     }
@@ -120,6 +122,7 @@ fn decode_oid(bytes: &[u8]) -> Option<String> {
     for byte in bytes {
         part = part.checked_mul(0x80)?.checked_add(u128::from(byte & 0x7f))?;
         if byte & 0x80 == 0 {
+            // The first number encodes two parts, as 40 * first + second.
             if parts.is_empty() {
                 let first = (part / 40).min(2);
                 parts.push(first.to_string());
@@ -168,18 +171,19 @@ fn text(value: &DerElement<'_>) -> AttributeValue {
     }
 }
 
+/// Escapes a value as in RFC 2253: special characters, and blanks at either end.
 fn escaped(text: &str) -> String {
     // Java treats a carriage return as a space here.
     let blank = |c: char| c == ' ' || c == '\r';
-    let lead = text.len() - text.trim_start_matches(blank).len();
-    let trail = text.trim_end_matches(blank).len();
+    let leading_blanks_end = text.len() - text.trim_start_matches(blank).len();
+    let trailing_blanks_start = text.trim_end_matches(blank).len();
     let mut written = String::with_capacity(text.len());
     for (at, c) in text.char_indices() {
         if c == '\0' {
             written.push_str("\\00");
             continue;
         }
-        if at < lead || at >= trail || ESCAPED.contains(c) {
+        if at < leading_blanks_end || at >= trailing_blanks_start || ESCAPED.contains(c) {
             written.push('\\');
         }
         written.push(c);

@@ -32,20 +32,20 @@ const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 /// # Errors
 /// `Invalid`: a file or the rules can't be used, with the reason.
 pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
-    let shown = pem_files::read_certificates(&files.certificate)?;
+    let certificates = pem_files::read_certificates(&files.certificate)?;
     let rules = rules_of(files)?;
-    let named = shown
+    let principal = certificates
         .first()
         .ok_or_else(|| ConnectionError::new("it has no certificate"))
         .and_then(|certificate| map_to_principal(certificate, &rules));
-    named.map_err(|reason| unusable(&files.certificate, reason))
+    principal.map_err(|reason| unusable(&files.certificate, reason))
 }
 
-/// Whether Java takes the first certificate in these files for that of `host`. Unlike rustls, it falls back on the subject if there is no DNS
-/// name among the alternative ones (`sun.security.util.HostnameChecker`).
+/// Whether Java accepts the first certificate in these files as valid for `host`. Unlike rustls, Java falls back on the
+/// subject's CN if there is no DNS name among the subject alternative names (`sun.security.util.HostnameChecker`).
 pub(super) fn names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
-    let shown = pem_files::read_certificates(&files.certificate)?;
-    let first = shown.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
+    let certificates = pem_files::read_certificates(&files.certificate)?;
+    let first = certificates.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
     let parsed = ParsedCertificate::try_from(first).map_err(|error| unusable(&files.certificate, error.to_string()))?;
     let Ok(name) = ServerName::try_from(host) else { return Ok(false) };
     match verify_server_name(&parsed, &name) {
@@ -78,9 +78,10 @@ fn map_to_principal(
         .ok_or_else(|| ConnectionError::new(format!("ssl.principal.mapping.rules has no rule for {subject}")))
 }
 
-/// rustls writes `TLS13_` where Java and the standard write `TLS_`.
+/// Whether `policy` allows this cipher suite and its protocol version.
 fn is_allowed(suite: &SupportedCipherSuite, policy: &TlsPolicy) -> bool {
     let protocol = if suite.tls13().is_some() { "TLSv1.3" } else { "TLSv1.2" };
+    // rustls writes `TLS13_` where Java and the standard write `TLS_`.
     let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
     let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|allowed| allowed == name);
     allows(&policy.protocols, protocol) && allows(&policy.cipher_suites, &name)
@@ -170,8 +171,8 @@ impl ListenerTls {
                 )));
             }
         };
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let principal = shown.map(|certificate| map_to_principal(certificate, &self.rules)).transpose();
+        let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let principal = presented.map(|certificate| map_to_principal(certificate, &self.rules)).transpose();
         let principal =
             principal.inspect_err(|reason| record_failed_login(service, address, "TLS", None, &reason.to_string()))?;
         let principal = principal.unwrap_or_else(KafkaPrincipal::anonymous);

@@ -1,5 +1,6 @@
 //! The settings of a Kafka client that matter for connections to brokers in ZooKeeper mode.
-//! The broker's listener determines which of them a connection uses, but it can't switch off TLS for a login.
+//! The broker's listener determines which of them a connection uses. But if they call for TLS, credentials are never
+//! sent to a listener without it.
 
 use std::path::{Path, PathBuf};
 
@@ -14,8 +15,8 @@ use crate::client::{
 };
 use crate::kerberos::{GSSAPI, KeytabLogin};
 
-/// The supported settings that begin with `sasl.` or `ssl.`. Any other is refused, because it may be meant to improve
-/// security.
+/// The supported settings that begin with `sasl.` or `ssl.`. Any other is refused rather than ignored, because the
+/// operator may rely on it for security.
 const SUPPORTED_SECURITY_KEYS: [&str; 10] = [
     SERVICE_NAME,
     "sasl.jaas.config",
@@ -29,7 +30,8 @@ const SUPPORTED_SECURITY_KEYS: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// Reads a client's file, or the keys `zk2kraft.client.*` in a controller's, and the files that they name.
+/// Reads a Kafka client's properties file, or the keys `zk2kraft.client.*` of a controller's file. Also reads the
+/// certificates and other files that those settings name.
 ///
 /// # Errors
 /// A file can't be read or used, or TLS is not compiled in.
@@ -129,6 +131,8 @@ impl ClientSettings {
         let protocol = protocol
             .transpose()
             .map_err(|_| ConfigError::new("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
+        // Logins need TLS if `security.protocol` has it. If that names no SASL protocol, they need it if there is a
+        // truststore.
         let logs_in_only_over_tls = match protocol {
             Some(protocol) => protocol.tls || (!protocol.sasl && tls.is_some()),
             None => tls.is_some(),
@@ -170,7 +174,7 @@ pub(super) fn unsupported_key_reason(key: &str) -> &'static str {
     }
 }
 
-/// Access to the settings with the key in every error. Values are not shown, because a misplaced one may be a password.
+/// Reads settings, and names the key in every error. Errors never show a value, because it may be a misplaced password.
 pub(super) struct SettingsReader<'a>(pub(super) &'a Properties);
 
 impl<'a> SettingsReader<'a> {

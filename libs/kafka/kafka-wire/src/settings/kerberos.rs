@@ -39,7 +39,8 @@ pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<Kerber
     let key = module_key(listener);
     let Some(config) = file.get_resolved(&key).map_err(ConfigError::new)? else { return Ok(None) };
     let read = jaas::parse(config).and_then(|module| {
-        // Kafka's controllers get the same line at the hand-over, and could not accept a ticket without these.
+        // Kafka's controllers inherit this setting at the hand-over, and can't accept tickets without these two
+        // options.
         let is_on = |name: &&str| module.options.get(*name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         match (login(&module, file)?, ["useKeyTab", "storeKey"].iter().find(|name| !is_on(name))) {
             (login, None) => Ok(login),
@@ -58,7 +59,8 @@ pub fn kerberos_listeners(file: &Properties) -> BTreeMap<String, KerberosService
     for listener in
         file.keys().filter_map(|key| key.strip_prefix("listener.name.")?.strip_suffix(".gssapi.sasl.jaas.config"))
     {
-        // Login modules of listeners that the controllers don't have need not be usable, as in a broker's own file.
+        // Errors are ignored, because a broker's file may have unusable login modules for listeners that the
+        // controllers lack.
         if let Ok(Some(service)) = service(file, listener) {
             all.insert(listener.to_uppercase(), service);
         }

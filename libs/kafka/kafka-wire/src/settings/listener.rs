@@ -38,8 +38,9 @@ pub struct BrokersListener {
     pub kerberos: Option<KerberosService>,
 }
 
-/// The certificate of a controller's listener with this name, and those that it asks its clients for; `None` without TLS. As in
-/// Kafka, a key with the listener's prefix takes precedence. The files are not read.
+/// The TLS settings of a controller's listener with this name: its own certificate, and whether it asks clients for
+/// theirs. Returns `None` if it has no TLS. As in Kafka, a key with the listener's prefix takes precedence. The files
+/// are not read.
 ///
 /// # Errors
 /// The key, and why its value can't be used.
@@ -61,7 +62,7 @@ pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<
         (true, true) => ClientCertificates::Requested(authorities()?),
     };
 
-    // Names come from certificates only where clients have no SASL user.
+    // The mapping rules apply only without SASL, because otherwise the principal is the SASL user.
     let rules =
         if settings.uses_mtls { properties.get_for_listener(listener, "ssl.principal.mapping.rules") } else { None };
     let list = |key| {
@@ -92,7 +93,7 @@ fn store_file(properties: &Properties, listener: &str, store: &str, purpose: &st
     let Some(file) = SettingsReader(&found).pem(store)? else {
         return Err(ConfigError::new(format!("{location_key} is missing: set it to a PEM file with {purpose}")));
     };
-    // Kafka's controller would not start with it after the hand-over.
+    // Kafka's controller refuses a password for a PEM store, so it would not start after the hand-over.
     if found.get(&password_key).is_some() {
         return Err(ConfigError::new(format!("{password_key} {}", unsupported_key_reason(&password_key))));
     }
@@ -107,7 +108,7 @@ impl BrokersListener {
     pub fn read(properties: &Properties, listener: &str) -> Result<Self, ConfigError> {
         let protocol = protocol_of(properties, listener)?;
         let SecurityProtocol { tls, sasl } = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
-        // Beside SASL only the listener's own key counts (KIP-684).
+        // At a SASL listener, only the `ssl.client.auth` with the listener's prefix counts (KIP-684).
         let auth = match sasl {
             true => properties.get(&format!("listener.name.{}.ssl.client.auth", listener.to_lowercase())),
             false => properties.get_for_listener(listener, "ssl.client.auth"),
@@ -168,15 +169,16 @@ impl ListenerSettings {
     }
 }
 
-/// The users that may authenticate, and the one that controllers use.
+/// The users that may authenticate with PLAIN, and the user as which controllers log in to each other. The latter is
+/// `None` unless the module's `username` and `password` match one of the users.
 fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<String>), ConfigError> {
     let prefix = format!("listener.name.{}", listener.to_lowercase());
     let mechanisms = [format!("{prefix}.sasl.enabled.mechanisms"), "sasl.enabled.mechanisms".to_owned()];
     let enabled = mechanisms.iter().find_map(|key| Some((key, properties.get(key)?)));
     if !enabled.is_some_and(|(_, names)| names.split(',').any(|name| name.trim() == PLAIN)) {
-        let [own, _] = &mechanisms;
+        let [listener_key, _] = &mechanisms;
         return Err(ConfigError::new(format!(
-            "{own} has no {PLAIN}, and there is no {} for Kerberos: set one of them. These controllers can't use \
+            "{listener_key} has no {PLAIN}, and there is no {} for Kerberos: set one of them. These controllers can't use \
              another mechanism at their own listener, because SCRAM and OAUTHBEARER would need a running cluster",
             kerberos::module_key(listener)
         )));

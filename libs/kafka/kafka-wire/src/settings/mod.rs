@@ -1,5 +1,5 @@
-//! The settings in Kafka's configuration files that matter for connections. The format, and the meaning
-//! of single settings, is in `kafka_config`.
+//! The settings in Kafka's configuration files that matter for connections. The file format, and the meaning of
+//! individual settings, are in `kafka_config`.
 //!
 //! - [`ListenerSettings`]: the security of the controllers' listener, and its users;
 //! - [`BrokersListener`]: the security of the listener between brokers;

@@ -14,7 +14,8 @@ const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
 const SCOPE: &str = "sasl.oauthbearer.scope";
 
-/// The supported settings. The names of claims matter only for what Kafka's clients log.
+/// The supported settings. The two claim names are accepted and ignored, because Kafka's clients use them only for
+/// logging.
 pub(super) const KNOWN: [&str; 8] = [
     HANDLER,
     URL,

@@ -116,7 +116,7 @@ impl ZkSettings {
         Self::from_properties(&kafka_config::load(file)?, &read_text).map_err(in_file)
     }
 
-    /// The same from properties that were already read. `read` returns the text of a credential file.
+    /// Like [`Self::load`], for properties that were already read. `read` returns the text of a credential file.
     ///
     /// # Errors
     /// The message contains the key, the reason and the remedy.
@@ -200,7 +200,7 @@ impl<'a> SettingsReader<'a> {
         }
     }
 
-    /// Kafka keeps these in a signed 32-bit number.
+    /// Reads a positive number of milliseconds, which must fit into a signed 32-bit number, as in Kafka.
     fn millis(&self, key: &str) -> Result<Option<Duration>, ConfigError> {
         match self.number::<i32>(key)? {
             None => Ok(None),
@@ -286,7 +286,8 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
     Ok(Some(TlsFiles { truststore, keystore: pem_store(keys, "keystore", "-nodes")? }))
 }
 
-/// The location of a store, if its type is PEM. Java's own formats are refused with a message on how to convert them.
+/// The location of the `store` (`keystore` or `truststore`), if it is set. Only PEM is supported. Java's own formats
+/// are refused with the commands that convert them, in which `export` is the flag for `openssl pkcs12`.
 fn pem_store(keys: &SettingsReader<'_>, store: &str, export: &str) -> Result<Option<PathBuf>, ConfigError> {
     let key = format!("zookeeper.ssl.{store}.location");
     let Some(location) = keys.text(&key)? else { return Ok(None) };
@@ -326,7 +327,8 @@ fn password_encoder(keys: &SettingsReader<'_>) -> Result<Option<PasswordEncoderS
     Ok(Some(PasswordEncoderSettings { secret: current, old_secret, encoding }))
 }
 
-/// A line that lacks its `=` is all key, so whatever follows the name of a secret is left out.
+/// The note about an unknown key. If a line lacks its `=`, the value becomes part of the key. So anything that follows
+/// the name of a secret is left out, because it may be the secret itself.
 fn describe_unknown(key: &str) -> String {
     let secrets = [".secret", ".password", ".jaas.config"];
     let end = secrets.iter().filter_map(|name| Some(key.find(name)? + name.len())).min();

@@ -247,7 +247,7 @@ impl FakeZooKeeper {
         self.lock().history.clone()
     }
 
-    /// The same from the multi with this number on (counted from 0, inclusive).
+    /// Like [`Self::history`], but starting at the multi with this index (counted from 0).
     pub fn history_from(&self, number: usize) -> Vec<AppliedMulti> {
         self.lock().history.get(number..).unwrap_or_default().to_vec()
     }
@@ -288,26 +288,26 @@ pub struct FakeConnector {
 }
 
 impl FakeConnector {
-    /// The same with a chroot, an absolute path that must exist when a session is opened.
+    /// Sets a chroot, which is an absolute path that must exist when a session is opened.
     #[must_use]
     pub fn with_chroot(mut self, chroot: &str) -> Self {
         self.chroot = chroot.trim_end_matches('/').to_owned();
         self
     }
 
-    /// The same with another name in messages.
+    /// Sets the connector's name in messages.
     #[must_use]
     pub fn called(self, name: impl Into<String>) -> Self {
         Self { name: name.into(), ..self }
     }
 
-    /// The same as the server's superuser, to which no access list applies.
+    /// Makes the sessions those of the server's superuser, to which no access list applies.
     #[must_use]
     pub fn as_superuser(self) -> Self {
         Self { superuser: true, ..self.with_digest("super", "") }
     }
 
-    /// The same with one more identity, which ZooKeeper's digest scheme derives from a user and a password.
+    /// Adds the identity that ZooKeeper's digest scheme derives from this user and password.
     #[must_use]
     pub fn with_digest(mut self, user: &str, password: &str) -> Self {
         let hash = STANDARD.encode(Sha1::digest(format!("{user}:{password}").as_bytes()));

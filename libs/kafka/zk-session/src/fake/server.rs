@@ -10,7 +10,7 @@ use super::tree::{NodeTree, RequestSender, TreeChange, split};
 use super::{AppliedMulti, FakeNode, InjectedFault, REQUEST_SIZE_LIMIT, shown};
 use crate::{OpResult, SessionId, SessionState, WatchEvent, ZkError, ZkOp};
 
-/// What a request does when it is its turn, including the answer.
+/// Processes a request and sends its answer. It is called when the request reaches the front of the queue.
 pub(super) type RequestJob = Box<dyn FnOnce(&mut FakeServer, &RequestSender) + Send>;
 
 /// A request in the server's queue.
@@ -22,7 +22,7 @@ pub(super) struct PendingJob {
 
 struct QueuedJob {
     job: RequestJob,
-    /// `None` once silenced.
+    /// See [`PendingJob::silence`]. It is `None` once it has been called.
     silence: Option<Box<dyn FnOnce() + Send>>,
 }
 
@@ -35,6 +35,7 @@ struct ServerSession {
     lingers: bool,
     /// The session was closed by its client and can't be resumed.
     closing: bool,
+    /// The client's object for the session's latest connection.
     newest: Weak<FakeSession>,
 }
 
@@ -43,10 +44,10 @@ struct SessionConnection {
     state: watch::Sender<SessionState>,
 }
 
-/// Which changes a watch is about.
+/// Which changes fire a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WatchKind {
-    /// Of [`watch_data`](crate::ZkSession::watch_data) and
+    /// Changes of the node itself, for [`watch_data`](crate::ZkSession::watch_data) and
     /// [`watch_exists`](crate::ZkSession::watch_exists).
     Node,
     Children,
@@ -275,11 +276,11 @@ impl FakeServer {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let Some(connection) = session.connection.take() else { return };
         connection.state.send_if_modified(|state| {
-            let first = *state == SessionState::Connected;
-            if first {
+            let is_connected = *state == SessionState::Connected;
+            if is_connected {
                 *state = end;
             }
-            first
+            is_connected
         });
         for request in session.held.iter_mut().flatten() {
             if let Some(silence) = request.silence.take() {
@@ -369,10 +370,10 @@ impl FakeServer {
     }
 
     pub(super) fn dump(&self) -> BTreeMap<String, FakeNode> {
-        let own = |path: &str| path == "/zookeeper" || path.starts_with("/zookeeper/");
+        let is_internal = |path: &str| path == "/zookeeper" || path.starts_with("/zookeeper/");
         self.tree
             .iter()
-            .filter(|(path, _)| *path != "/" && !own(path))
+            .filter(|(path, _)| *path != "/" && !is_internal(path))
             .map(|(path, node)| (path.clone(), shown(node)))
             .collect()
     }

@@ -24,7 +24,7 @@ pub(super) struct FakeSession {
     id: i64,
     generation: u64,
     chroot: String,
-    /// Ends when the server cuts the connection or when we close it, whichever comes first.
+    /// It leaves `Connected` when the server cuts the connection or when we close it, whichever comes first.
     state: watch::Sender<SessionState>,
 }
 
@@ -67,7 +67,7 @@ impl FakeSession {
         Box::pin(async move { answered.await.unwrap_or_else(|_| Err(refusal(&state))) })
     }
 
-    /// Refuses requests from now on, and ends the session after those that were issued.
+    /// Refuses new requests, and queues `goodbye`, which ends the session after the requests that were already issued.
     fn close_with(&self, goodbye: PendingJob) {
         let was_connected = self.state.send_if_modified(|state| {
             let connected = *state == SessionState::Connected;
@@ -93,6 +93,7 @@ impl FakeSession {
         }
         let absolute = self.absolute(path);
         let path = path.to_owned();
+        // The request's header, the path's length and the watch flag add roughly 16 bytes.
         let size = absolute.len() + 16;
         self.submit(size, false, move |server, actor| {
             request(server, actor, &absolute).map_err(|code| ZkError::definite(code, path))
@@ -136,7 +137,7 @@ fn prepare_request<T: Send + 'static>(
     (PendingJob { job: Box::new(job), silence: Box::new(move || drop(take(&to_silence))) }, answered)
 }
 
-/// The request that ends the session when it is its turn.
+/// The request that closes the session, and a receiver for its confirmation.
 fn goodbye() -> (PendingJob, oneshot::Receiver<()>) {
     prepare_request(|server, actor| {
         server.cut(actor.session, SessionState::Closed);
@@ -235,7 +236,7 @@ impl ZkSession for FakeSession {
                 ZkRead::Children(path) => ZkRead::Children(self.absolute(&path)),
             })
             .collect();
-        // The headers of the request and of each read, each path with its length, and the watch flag.
+        // Each read has a header (9 bytes), the path's length (4), the path, and the watch flag (1).
         let size = MULTI_FRAME_OVERHEAD + reads.iter().map(|read| 9 + 4 + read.path().len() + 1).sum::<usize>();
         self.submit(size, false, move |server, actor| {
             Ok(reads.iter().map(|read| server.tree.read(actor, read)).collect())

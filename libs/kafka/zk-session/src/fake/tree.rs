@@ -1,4 +1,5 @@
-//! The tree of nodes: the checks of ZooKeeper's request processors, in their order, and the behaviour of its data tree.
+//! The fake server's tree of nodes. It makes the same checks as ZooKeeper's request processors, in the same order, and
+//! behaves like ZooKeeper's `DataTree`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ use crate::{
 };
 
 /// The owner of ephemeral nodes that came with a backup. No session has this id.
-const LASTING: i64 = 1;
+const BACKUP_OWNER: i64 = 1;
 
 /// The client that sends a request.
 #[derive(Debug, Clone, Default)]
@@ -116,7 +117,7 @@ impl NodeTree {
         tree
     }
 
-    /// Goes back to an earlier tree, without its ephemeral nodes. The transaction ids go on.
+    /// Goes back to an earlier tree, without its ephemeral nodes. The zxid is not reset, and keeps growing.
     pub(super) fn restore(&mut self, earlier: &Self) {
         self.nodes = earlier.nodes.clone();
         let owners: BTreeSet<_> =
@@ -143,7 +144,7 @@ impl NodeTree {
     pub(super) fn hold(&mut self, znodes: &BTreeMap<String, BackupZnode>) {
         for (path, kept) in znodes {
             self.zxid = self.zxid.max(kept.czxid.unwrap_or_default());
-            let owner = if kept.ephemeral { LASTING } else { 0 };
+            let owner = if kept.ephemeral { BACKUP_OWNER } else { 0 };
             let mut node = self.node(kept.data.clone(), kept.acl.clone(), owner);
             node.version = kept.version.into();
             node.czxid = kept.czxid.unwrap_or(node.czxid);
@@ -151,7 +152,7 @@ impl NodeTree {
         }
         for (path, kept) in znodes {
             if let Some(node) = self.nodes.get_mut(path) {
-                // This reverses how a stat is calculated.
+                // This inverts `cversion = 2 * creates - num_children` in `TreeNode::stat`.
                 node.creates = kept.cversion.wrapping_add(node.stat().num_children) / 2;
             }
         }

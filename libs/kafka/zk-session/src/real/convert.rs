@@ -92,8 +92,8 @@ pub(super) fn stat(stat: &zk::Stat) -> Stat {
     }
 }
 
-pub(super) fn node_data(data: Vec<u8>, of: &zk::Stat) -> NodeData {
-    NodeData { data: Bytes::from(data), stat: stat(of) }
+pub(super) fn node_data(data: Vec<u8>, node_stat: &zk::Stat) -> NodeData {
+    NodeData { data: Bytes::from(data), stat: stat(node_stat) }
 }
 
 pub(super) fn sorted(mut names: Vec<String>) -> Vec<String> {

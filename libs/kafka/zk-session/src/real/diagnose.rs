@@ -29,8 +29,8 @@ fn probe(server: &ServerAddress, tls: bool) -> String {
     let mut refusal = "has no address".to_owned();
     for address in addresses {
         match TcpStream::connect_timeout(&address, PROBE_TIMEOUT) {
-            Ok(stream) if tls => return after_tls(stream),
-            Ok(stream) => return after_connect(stream),
+            Ok(stream) if tls => return describe_tls_server(stream),
+            Ok(stream) => return probe_with_srvr(stream),
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
                 refusal = "refuses connections (is ZooKeeper running there?)".to_owned();
             }
@@ -40,14 +40,14 @@ fn probe(server: &ServerAddress, tls: bool) -> String {
     refusal
 }
 
-fn after_tls(_stream: TcpStream) -> String {
+fn describe_tls_server(_stream: TcpStream) -> String {
     "accepts connections but gave no session (does it speak TLS on this port, and does its certificate name this host \
      and come from the truststore's authority?)"
         .to_owned()
 }
 
-/// Sends the four-letter command that every server answers by default.
-fn after_connect(mut stream: TcpStream) -> String {
+/// Sends the four-letter command `srvr`, which every server answers by default, and describes the server by its answer.
+fn probe_with_srvr(mut stream: TcpStream) -> String {
     let mut answer = [0; 1024];
     let asked = stream
         .set_read_timeout(Some(PROBE_TIMEOUT))

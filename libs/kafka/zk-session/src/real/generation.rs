@@ -1,11 +1,13 @@
-//! Which requests a server supports. ZooKeeper has no request to ask this, and its four-letter commands may be disabled, so the
-//! client tries one. A server answers an unknown request with `Unimplemented`, and closes the connection.
+//! Finds out which requests a server supports. ZooKeeper has no request for asking this, and its four-letter commands
+//! may be disabled, so the client just tries a newer request. A server answers an unknown request with `Unimplemented`,
+//! and closes the connection.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use zookeeper_client as zk;
 
-/// The releases of ZooKeeper that have the same requests, as far as we use them.
+/// A group of ZooKeeper releases that support the same requests, among those that we use. A higher number is an older
+/// generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ServerGeneration {
     /// 3.6 and later.
@@ -17,7 +19,8 @@ pub(super) enum ServerGeneration {
 }
 
 impl ServerGeneration {
-    /// Returns the next older generation if the server lacks a request of this one. It only reads.
+    /// Returns the next older generation if the server lacks a request that this generation has. The probe writes
+    /// nothing.
     pub(super) async fn find_older(self, client: &zk::Client) -> Option<Self> {
         let (answer, older) = match self {
             Self::Current => (try_multi_read(client).await, Self::V3_5),
@@ -26,7 +29,7 @@ impl ServerGeneration {
         };
         match answer {
             Err(zk::Error::Unimplemented) => Some(older),
-            // Any other error shows again with the next request.
+            // Any other error will be reported by the next request.
             _ => None,
         }
     }
@@ -43,8 +46,8 @@ async fn try_watch_removal(client: &zk::Client) -> Result<(), zk::Error> {
     client.check_and_watch_stat("/").await?.1.remove().await
 }
 
-/// The oldest generation that a connector has met. It never returns to a newer one, because the servers of an ensemble differ
-/// while it is upgraded.
+/// The oldest generation among the servers that a connector has reached. It never goes back to a newer one, because the
+/// servers of an ensemble run different releases during an upgrade.
 #[derive(Debug, Default)]
 pub(super) struct OldestGeneration(AtomicU8);
 

@@ -1,9 +1,10 @@
 //! One connection of one session, on its own thread and small runtime.
 //!
-//! The crate's client reconnects by itself and then sends what was issued while it was disconnected, behind requests
-//! that were lost. To keep the order, a lost connection must end permanently, together with everything that is queued
-//! on it. The crate offers no way to stop its task, but the task lives on the runtime on which it was started. So each
-//! connection gets its own runtime, which is dropped at the first sign of a loss.
+//! The client of the crate `zookeeper-client` reconnects by itself, and then sends the requests that were issued while
+//! it was disconnected, although earlier ones were lost. To keep the order, a lost connection must end permanently,
+//! together with everything that is queued on it. The crate offers no way to stop its task, but the task lives on the
+//! runtime on which it was started. So each connection gets its own runtime, which is dropped at the first sign of a
+//! loss.
 //!
 //! That sign is always seen before anything can be sent on a new connection. The runtime has one thread and polls
 //! [`serve`] after every poll of a task (`event_interval(1)`). The crate's task announces the loss and then has to wait
@@ -49,7 +50,7 @@ pub(super) struct ServerLink {
     client: Mutex<ClientSlot>,
     state: watch::Sender<SessionState>,
     control: watch::Sender<LinkCommand>,
-    /// How the thread ended. After that, nothing is sent.
+    /// How the connection's thread ended; `None` while it runs. Once this is set, nothing more is sent.
     finished: watch::Sender<Option<SessionState>>,
     servers: String,
 }
@@ -118,11 +119,11 @@ impl ServerLink {
     /// Moves from `Connected` to `end`, once. Returns whether this call did it.
     fn end(&self, end: SessionState) -> bool {
         self.state.send_if_modified(|state| {
-            let first = *state == SessionState::Connected;
-            if first {
+            let is_connected = *state == SessionState::Connected;
+            if is_connected {
                 *state = end;
             }
-            first
+            is_connected
         })
     }
 
@@ -174,7 +175,8 @@ impl ServerLink {
         ZkError::unknown(cause, format!("no answer from {} before the connection ended", self.servers))
     }
 
-    /// Passes an answer on. An unknown outcome ends the link, so that nothing can be issued behind it.
+    /// Returns `answer` to the caller. If its outcome is unknown, the link is ended first, so that no later request can
+    /// be issued.
     pub(super) fn settle<T>(&self, answer: Result<T, ZkError>) -> Result<T, ZkError> {
         match answer {
             Err(ZkError::Unknown { cause, detail }) => {
@@ -218,8 +220,9 @@ pub(super) async fn open(
     answer.await.unwrap_or_else(|_| Err(failed("the thread of the ZooKeeper session ended early".to_owned())))
 }
 
-/// Connects on a new runtime, and again on another as long as the server turns out to be older than expected. Such a server has closed
-/// the connection; a new session on it is left to expire.
+/// Connects on a new runtime, and probes the server's generation. If the server is older than assumed, it has closed
+/// the connection, so this starts over on another runtime with the older generation. A new session that was opened on
+/// the closed connection is left to expire.
 fn connect_in_its_generation(
     config: &ZkClientConfig,
     oldest: &OldestGeneration,
@@ -239,7 +242,7 @@ fn connect_in_its_generation(
                 return Err(EstablishError::Timeout);
             }
         }
-        // Before the client, so that no task is left that would end the session.
+        // The runtime is dropped before the client, so that no task is left that would end the session.
         drop(runtime);
     }
 }

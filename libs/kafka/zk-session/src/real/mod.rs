@@ -262,7 +262,8 @@ async fn multi_read(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<R
     Ok(outcomes)
 }
 
-/// All requests are issued before the first answer is awaited.
+/// Replaces a multi-read for servers before ZooKeeper 3.6, with one request for each read. All requests are issued
+/// before the first answer is awaited.
 async fn read_singly(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<ReadOutcome>, ZkError> {
     let answers = reads.iter().map(|read| match read {
         ZkRead::Data(path) => Either::Left(

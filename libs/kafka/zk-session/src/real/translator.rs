@@ -1,9 +1,12 @@
 //! Turns the two requests that ZooKeeper 3.4 lacks into older ones.
 //!
-//! The crate sends `create2` for every creation in a multi, and `removeWatches` for every watch that is dropped, and has no option
-//! against either. So it connects to a port of the loopback interface, from which its requests go on to the server, in their order.
-//! Responses are not changed. ZooKeeper 3.4 has no TLS, and the port gives other users of this machine nothing that a connection of
-//! their own would not. The tasks run on the runtime of one connection, and end with it.
+//! The crate `zookeeper-client` sends `create2` for every creation in a multi, and `removeWatches` for every watch that
+//! is dropped. Neither can be turned off. So the client is pointed at a proxy on the loopback interface, which rewrites
+//! those requests, and forwards all requests to the server in their order. Responses are not changed.
+//!
+//! The proxy is no security risk: ZooKeeper 3.4 has no TLS, and other users of this machine gain nothing from the
+//! proxy's port that a direct connection would not give them. Its tasks run on the runtime of one connection, and end
+//! with it.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -24,7 +27,7 @@ const MULTI: i32 = 14;
 const CREATE_2: i32 = 15;
 const REMOVE_WATCHES: i32 = 18;
 
-/// Listens in place of each server, and returns the connect string with those addresses.
+/// Starts a proxy for each server, and returns a connect string with the proxies' addresses.
 pub(super) async fn listen(connect: &ConnectString) -> io::Result<String> {
     let mut addresses = Vec::new();
     for server in connect.servers() {
@@ -33,7 +36,7 @@ pub(super) async fn listen(connect: &ConnectString) -> io::Result<String> {
         addresses.push(listener.local_addr()?.to_string());
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                // The crate notices a failure by the end of its connection.
+                // The result is ignored, because the client notices a failure when its connection ends.
                 tokio::spawn(pass_on(client, server.clone()));
             }
         });
@@ -78,16 +81,18 @@ async fn pass_requests_on(from: &mut (impl AsyncRead + Unpin), to: &mut (impl As
     }
 }
 
-/// Changes a request, which begins with its number and its code. `None` if it is malformed.
+/// Rewrites a request for ZooKeeper 3.4, if necessary. The frame begins with the xid and the opcode, of 4 bytes each.
+/// Returns `None` if it is malformed.
 fn translate(frame: &mut Vec<u8>) -> Option<()> {
     let mut rest = frame.get(4..)?;
     match rest.try_get_i32().ok()? {
         MULTI => {
-            for at in find_creations(frame)? {
-                set_code(frame, at, CREATE)?;
+            for offset in find_creations(frame)? {
+                set_code(frame, offset, CREATE)?;
             }
         }
-        // The watch stays until it fires, and the crate ignores its event. Both requests begin with a path.
+        // `removeWatches` becomes an `exists` without a watch, which has no effect; both begin with a path. The watch
+        // stays on the server until it fires, and the client ignores its event.
         REMOVE_WATCHES => {
             skip_bytes(&mut rest)?;
             frame.truncate(frame.len() - rest.len());
@@ -99,28 +104,30 @@ fn translate(frame: &mut Vec<u8>) -> Option<()> {
     Some(())
 }
 
-fn set_code(frame: &mut [u8], at: usize, code: i32) -> Option<()> {
-    frame.get_mut(at..at + 4).map(|field| field.copy_from_slice(&code.to_be_bytes()))
+fn set_code(frame: &mut [u8], offset: usize, code: i32) -> Option<()> {
+    frame.get_mut(offset..offset + 4).map(|field| field.copy_from_slice(&code.to_be_bytes()))
 }
 
-/// The offset of each code `create2` in a multi. `create` has the same fields.
+/// The offset of each opcode `create2` in a multi. Replacing the opcode is enough, because `create` has the same
+/// fields.
 fn find_creations(frame: &[u8]) -> Option<Vec<usize>> {
     let mut rest = frame.get(8..)?;
-    let mut found = Vec::new();
+    let mut offsets = Vec::new();
     loop {
-        let at = frame.len() - rest.len();
+        let offset = frame.len() - rest.len();
         let code = rest.try_get_i32().ok()?;
         let is_end = rest.try_get_u8().ok()? != 0;
         let _error = rest.try_get_i32().ok()?;
         if is_end {
-            return Some(found);
+            return Some(offsets);
         }
+        // Every op begins with a path.
         skip_bytes(&mut rest)?;
         match code {
             CHECK | DELETE => {}
             SET_DATA => skip_bytes(&mut rest)?,
             CREATE_2 => {
-                found.push(at);
+                offsets.push(offset);
                 skip_bytes(&mut rest)?;
                 for _ in 0..rest.try_get_i32().ok()? {
                     // The permissions, the scheme and the id of an entry of the ACL.
@@ -131,7 +138,7 @@ fn find_creations(frame: &[u8]) -> Option<Vec<usize>> {
             }
             _ => return None,
         }
-        // Each ends with a version, or with flags.
+        // Every op ends with a 32-bit number: its flags for a creation, and otherwise the expected version.
         rest.try_get_i32().ok()?;
     }
 }

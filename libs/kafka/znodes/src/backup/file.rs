@@ -83,11 +83,11 @@ impl ZkBackup {
         }
         let mut znodes = BTreeMap::new();
         for (number, line) in lines {
-            let wrong = |reason: String| BackupFormatError::new(format!("line {number}: {reason}"));
-            let line: BackupLine = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
-            let (path, znode) = line.znode().map_err(|error| wrong(error.0))?;
+            let line_error = |reason: String| BackupFormatError::new(format!("line {number}: {reason}"));
+            let line: BackupLine = serde_json::from_str(line).map_err(|error| line_error(error.to_string()))?;
+            let (path, znode) = line.znode().map_err(|error| line_error(error.0))?;
             if znodes.last_key_value().is_some_and(|(last, _)| *last >= path) {
-                return Err(wrong(format!("{path} is out of order")));
+                return Err(line_error(format!("{path} is out of order")));
             }
             znodes.insert(path, znode);
         }

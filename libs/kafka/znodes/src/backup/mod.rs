@@ -27,7 +27,7 @@ pub struct BackupOrigin {
     pub kafka: String,
     /// The state that the cluster was in.
     pub state: String,
-    /// The secret that encodes the passwords in the backup, if it need not be kept secret; otherwise empty.
+    /// The secret that encrypts the passwords in the backup. It is empty unless that secret is safe to share.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub password_encoder_secret: String,
     /// Whether the secrets were replaced. Such a backup must not be restored to a cluster in use.
@@ -57,7 +57,7 @@ pub struct BackupZnode {
     pub version: i32,
     /// How many times children were created or deleted.
     pub cversion: i32,
-    /// The zxid of the znode's creation, where it matters.
+    /// The zxid of the znode's creation. It is kept only for the registration of a running broker, whose epoch it is.
     pub czxid: Option<i64>,
     /// Whether the znode disappears with its session.
     pub ephemeral: bool,

@@ -14,7 +14,7 @@ use crate::znode::path::ZnodeKind;
 use crate::znode::{quota, scram};
 use kafka_config::is_password_key;
 
-/// Takes the place of every secret, and encodes the passwords.
+/// The text that replaces every secret. It is also the `password.encoder.secret` of the redacted backup.
 const REPLACED: &str = "replaced";
 
 impl ZkBackup {
@@ -85,13 +85,13 @@ fn redact_quota_or_credential(key: &str, value: String) -> String {
 
 /// A replacement of the same length and with the same number of iterations.
 fn redact_scram_credential(text: &str) -> String {
-    let Ok(known) = scram::decode(text) else { return REPLACED.to_owned() };
-    let other = |bytes: &[u8]| vec![b'x'; bytes.len()];
+    let Ok(credential) = scram::decode(text) else { return REPLACED.to_owned() };
+    let placeholder_for = |bytes: &[u8]| vec![b'x'; bytes.len()];
     scram::encode(&ScramCredential {
-        salt: other(&known.salt),
-        stored_key: other(&known.stored_key),
-        server_key: other(&known.server_key),
-        iterations: known.iterations,
+        salt: placeholder_for(&credential.salt),
+        stored_key: placeholder_for(&credential.stored_key),
+        server_key: placeholder_for(&credential.server_key),
+        iterations: credential.iterations,
     })
 }
 

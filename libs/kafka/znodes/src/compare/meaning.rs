@@ -61,7 +61,7 @@ pub(crate) enum ZnodeComparison {
     ProducerIdsAhead {
         /// The first id that was not handed out, according to the existing znode.
         found: ProducerId,
-        /// The same according to the expected znode; `None` if no id was handed out.
+        /// The first id that was not handed out, according to the expected znode; `None` if no id was handed out.
         expected: Option<ProducerId>,
     },
     /// The two have different meanings.
@@ -76,7 +76,8 @@ impl From<MalformedData> for ZnodeComparison {
     }
 }
 
-/// Compares by meaning. Both znodes are at `place`.
+/// Compares the expected znode (`oracle`) with the one that was found (`candidate`) by meaning, not by bytes. Both are
+/// of the kind `place`.
 pub(crate) fn compare_by_meaning(
     place: &ZnodeKind<'_>,
     oracle: &ExpectedZnode,
@@ -141,7 +142,8 @@ fn has_same_meaning(
     }
 }
 
-/// Compares the first ids that were not handed out.
+/// Whether two producer id blocks lead to the same next id. Fails with `ProducerIdsAhead` if ZooKeeper's next id is
+/// higher than expected.
 fn same_producer_ids(
     expected_block: Option<ProducerIdBlock>,
     found_block: Option<ProducerIdBlock>,
@@ -150,12 +152,14 @@ fn same_producer_ids(
     let expected = expected_block.map(|block| block.next());
     let found = found_block.map(|block| block.next());
 
-    // Kafka's controllers write a block that begins where it should end.
+    // Kafka's own controllers write a block that starts at the next id, whereas ours ends just before it.
     let found_start = found_block.map(|block| ProducerId(block.first));
     if context.written_by_kafka.is_some() && found_start == expected {
         return Ok(true);
     }
 
+    // While the log hands out ids from a reserved range, ZooKeeper's counter may be anywhere at or above that range's
+    // end.
     let ends_reserved_range = ReservedRange::containing(expected.map(|end| ProducerId(end.0 - 1))).is_some();
     if ends_reserved_range {
         return Ok(found >= expected);
@@ -166,8 +170,9 @@ fn same_producer_ids(
     }
 }
 
-/// The controller epoch must be valid, because a ZooKeeper-mode controller refuses to change a partition with an epoch
-/// that is higher than its own.
+/// Whether two partition states are equal apart from their controller epochs. The epoch that was found must still be
+/// valid, because a ZooKeeper-mode controller refuses to change a partition whose controller epoch is higher than its
+/// own.
 fn same_state(expected: &[u8], found: &[u8], context: &CompareContext) -> Result<bool, MalformedData> {
     let expected = PartitionState::decode(expected)?;
     let found = PartitionState::decode(found)?;
@@ -178,6 +183,7 @@ fn same_state(expected: &[u8], found: &[u8], context: &CompareContext) -> Result
 
 type ConfigProperties = BTreeMap<String, String>;
 
+/// Whether both have the same keys, and `same` holds for each key with its two values.
 fn same_keys(one: &ConfigProperties, other: &ConfigProperties, same: impl Fn(&str, &str, &str) -> bool) -> bool {
     one.len() == other.len()
         && one.iter().zip(other).all(|((key, one), (other_key, other))| key == other_key && same(key, one, other))
@@ -190,11 +196,11 @@ fn same_configs(
     context: &CompareContext,
 ) -> Result<bool, ZnodeComparison> {
     let Some(secret) = &context.secret else {
-        let open = |properties: &ConfigProperties| -> ConfigProperties {
-            let open = properties.iter().filter(|(key, _)| !is_password_key(key));
-            open.map(|(key, value)| (key.clone(), value.clone())).collect()
+        let without_passwords = |properties: &ConfigProperties| -> ConfigProperties {
+            let others = properties.iter().filter(|(key, _)| !is_password_key(key));
+            others.map(|(key, value)| (key.clone(), value.clone())).collect()
         };
-        return Ok(open(&expected.0) == open(&found.0));
+        return Ok(without_passwords(&expected.0) == without_passwords(&found.0));
     };
     if let Some((key, reason)) = password::undecryptable(found, Some(secret)).pop_first() {
         return Err(ZnodeComparison::Undecryptable(MalformedData::new(format!("`{key}`: {reason}"))));
@@ -202,10 +208,11 @@ fn same_configs(
     Ok(same_keys(&expected.0, &found.0, |key, one, other| same_property(key, one, other, Some(secret))))
 }
 
-/// Whether two values of a config mean the same: brokers encrypt a password again whenever they write its znode.
+/// Whether two values of a config mean the same. Passwords are compared after decryption, because brokers encrypt them
+/// again, with a new salt, whenever they write the znode.
 pub fn same_property(key: &str, one: &str, other: &str, secret: Option<&PasswordSecret>) -> bool {
-    let clear = |text: &str| secret.and_then(|secret| password::decode(text, secret).ok());
-    one == other || (is_password_key(key) && clear(one).is_some_and(|one| clear(other) == Some(one)))
+    let decrypt = |text: &str| secret.and_then(|secret| password::decode(text, secret).ok());
+    one == other || (is_password_key(key) && decrypt(one).is_some_and(|one| decrypt(other) == Some(one)))
 }
 
 fn same_quota(key: &str, one: &str, other: &str) -> bool {

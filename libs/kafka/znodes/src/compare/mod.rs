@@ -1,6 +1,6 @@
 //! Compares the znodes in ZooKeeper with the expected ones, by meaning and never by bytes.
 //!
-//! Differences without a meaning are *masked*:
+//! Differences that don't change the meaning are *masked*, which means that they are counted but not reported:
 //!
 //! | family | masked |
 //! | --- | --- |
@@ -13,11 +13,13 @@
 //! | producer ids | the block's broker and first id |
 //! | access control entries | their order, and the spelling of words |
 //!
-//! Kafka's own controllers have some peculiarities, which are masked too. Partition states contain the epoch of the
-//! metadata log. They are written once for several changes, so their version falls behind the partition's epoch. The
-//! block of producer ids begins where it should end. Before Kafka 3.8 a topic without configs has no znode for them
-//! (KAFKA-16003), which brokers read as an empty one. And before metadata version 3.6-IV2 these controllers don't write
-//! delegation tokens.
+//! If Kafka's own controllers have written the znodes, their peculiarities are masked too:
+//!
+//! - Partition states contain the epoch of the metadata log as their controller epoch.
+//! - A partition state is written once for several changes, so its version falls behind the partition's epoch.
+//! - The block of producer ids starts at the next id, instead of ending just before it.
+//! - Before Kafka 3.8 a topic without configs has no config znode (KAFKA-16003), which brokers read as an empty one.
+//! - Before metadata version 3.6-IV2 delegation tokens are not written.
 //!
 //! Passwords that can't be decrypted with the secret count as a difference, because they can't be compared.
 //!
@@ -54,7 +56,8 @@ pub struct CompareContext {
 }
 
 impl CompareContext {
-    /// Whether Kafka's own controllers could not copy this and left it as it was: delegation tokens.
+    /// Whether this is a delegation token that Kafka's own controllers have left untouched, because their metadata
+    /// version does not support tokens.
     fn is_skipped_by_kafka(&self, kind: &ZnodeKind<'_>) -> bool {
         matches!(kind, ZnodeKind::Token(_))
             && self.written_by_kafka.is_some_and(|version| !version.supports_delegation_tokens())
@@ -105,13 +108,16 @@ impl ZnodeComparer {
         let equal = match (expected, actual) {
             (Some(expected), Some(actual)) => match compare_by_meaning(&kind, expected, actual, &self.context) {
                 ZnodeComparison::Same { masked } => {
-                    counts.masked += u64::from(masked);
+                    if masked {
+                        counts.masked += 1;
+                    }
                     true
                 }
                 ZnodeComparison::VersionAhead { version, epoch } => {
                     counts.masked += 1;
-                    let first = || format!("{path} has version {version}, above its partition epoch {epoch}");
-                    self.versions_ahead.get_or_insert_with(|| (first(), 0)).1 += 1;
+                    let describe = || format!("{path} has version {version}, above its partition epoch {epoch}");
+                    let (_, ahead_count) = self.versions_ahead.get_or_insert_with(|| (describe(), 0));
+                    *ahead_count += 1;
                     true
                 }
                 ZnodeComparison::VersionBehind { .. } if self.context.written_by_kafka.is_some() => {
@@ -162,7 +168,7 @@ impl ZnodeComparer {
     }
 }
 
-/// Compares two trees, each in the order of a walk ([`walk_order`]).
+/// Compares two trees by merging them. Each must be sorted in [`walk_order`].
 pub fn compare_trees(
     expected_tree: impl IntoIterator<Item = ExpectedZnode>,
     actual_tree: impl IntoIterator<Item = (String, Znode)>,

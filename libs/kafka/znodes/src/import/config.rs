@@ -23,7 +23,8 @@ enum ConfigOwner<'a> {
     Broker(Option<NodeId>),
 }
 
-/// Lists to which reassignments append, and which they clean up at the end.
+/// The topic configs that list throttled replicas. A reassignment appends to them, and removes them when it is
+/// complete.
 const THROTTLED_REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 

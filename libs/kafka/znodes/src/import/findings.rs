@@ -21,14 +21,14 @@ pub struct ImportProblem {
     pub remedy: ImportRemedy,
 }
 
-/// Why something gives no records, and how to repair it.
+/// Why a znode or a property can't be converted to records, and how to repair it.
 #[derive(Debug)]
 pub(super) struct ImportFault {
     pub(super) reason: String,
     pub(super) remedy: ImportRemedy,
 }
 
-/// What an operator has to expect of something that doesn't prevent the import.
+/// The consequence that an [`ImportWarning`] warns of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ImportConcern {
     /// It is left out of the copy, or copied differently.
@@ -67,7 +67,7 @@ pub struct ImportFindings {
     problem_count: u64,
     warnings: Vec<ImportWarning>,
     warning_count: u64,
-    /// Whether a topic can be imported without those of its configs that are wrong.
+    /// Whether a faulty topic config is only a warning, so that the topic is imported without that config.
     pub(super) spares_topic_configs: bool,
 }
 

@@ -115,13 +115,13 @@ pub struct ZnodeImporter {
     findings: ImportFindings,
     manifest: ImportManifest,
     topic_ids: HashMap<TopicId, Arc<str>>,
-    /// Ids for topics without an id in their znode.
+    /// The ids that the brokers have on disk, by topic name. They are used for topics whose znode has no id.
     known_topic_ids: Arc<BTreeMap<String, TopicId>>,
-    /// The cluster's id, if topics without an id get one.
+    /// The cluster's id, from which missing topic ids are derived. With `None` no id is derived.
     cluster_id: Option<String>,
     check_topic_config: TopicConfigCheck,
     deletes_topics: bool,
-    /// What Apache Kafka doesn't know, if the importer looks for it.
+    /// The vendor-specific features and configs that were found so far; `None` if the importer does not look for them.
     vendors: Option<VendorFindings>,
 }
 
@@ -147,15 +147,15 @@ impl ZnodeImporter {
         }
     }
 
-    /// Makes a problem of each feature of another distribution of Kafka without which messages or availability would be
-    /// lost, and a warning of each config that no release of Apache Kafka has.
+    /// Looks for features of other distributions of Kafka. A feature is reported as a problem if messages or
+    /// availability would be lost without it. A config that no release of Apache Kafka has is reported as a warning.
     #[must_use]
     pub fn with_vendor_features_found(mut self) -> Self {
         self.vendors = Some(VendorFindings::default());
         self
     }
 
-    /// Makes a problem of every topic config that `check` refuses. Brokers validate the requests of clients, but not
+    /// Reports every topic config that `check` refuses as a problem. Brokers validate the requests of clients, but not
     /// what old tools have written into ZooKeeper, and a single such value prevents every broker from starting in KRaft
     /// mode.
     #[must_use]
@@ -181,16 +181,16 @@ impl ZnodeImporter {
         self
     }
 
-    /// Sets the ids of topics whose znode has none. Old tools write the znode without the id, but the brokers keep it
-    /// beside the messages.
+    /// Sets the ids of topics whose znode has none. Old tools rewrite the znode without the id, but the brokers still
+    /// have it in `partition.metadata`.
     #[must_use]
     pub fn with_known_topic_ids(mut self, ids: Arc<BTreeMap<String, TopicId>>) -> Self {
         self.known_topic_ids = ids;
         self
     }
 
-    /// Imports topics without those of their configs that can't be imported, each of which becomes a warning instead of
-    /// a problem.
+    /// Skips topic configs that can't be imported, with a warning instead of a problem. The topics themselves are
+    /// imported.
     #[must_use]
     pub fn with_bad_topic_configs_skipped(mut self) -> Self {
         self.findings.spares_topic_configs = true;
@@ -292,7 +292,8 @@ impl ZnodeImporter {
         }
     }
 
-    /// Converts to records at version 0, as Kafka's migration writes them; an error becomes a problem.
+    /// Counts a step's records in the manifest, and gives them version 0, as Kafka's migration does. An error is
+    /// recorded as a problem.
     fn conclude(&mut self, znode_path: &str, step: StepResult) -> Vec<VersionedRecord> {
         let records = self.unwrap_or_report(znode_path, step);
         for record in &records {
@@ -319,7 +320,8 @@ fn check_size(record: &MetadataRecord) -> Result<(), MalformedData> {
     })
 }
 
-/// The next id follows the last block, because that block is already in use (KAFKA-15552).
+/// The record for the producer id block. The next id is the one after the block, because the block itself is already in
+/// use (KAFKA-15552).
 fn producer_ids(znode: &Znode) -> StepResult {
     let block = ProducerIdBlock::decode(znode.content())
         .map_err(|error| error.with_remedy(ImportRemedy::RestoreProducerIds))?;

@@ -16,6 +16,7 @@ use crate::znode::{MalformedData, Znode, scram};
 /// An entity's type and name; `None` is the default entity.
 type EntityComponent = (&'static str, Option<String>);
 
+/// Looks up the type of a quota by its key; `None` if this kind of entity has no such quota.
 type KnownQuota = fn(&str) -> Option<QuotaType>;
 
 impl ZnodeImporter {
@@ -56,8 +57,8 @@ impl ZnodeImporter {
         self.import_only_quotas(&[(USER, user), (CLIENT_ID, client)], quota::user_or_client_quota, znode_path, znode)
     }
 
-    /// If a broker in KRaft mode can't resolve one name, it stops applying the quotas that it reads together with it
-    /// (`ClientQuotaMetadataManager.handleIpQuota`).
+    /// Warns of a quota for a host name. If a broker in KRaft mode can't resolve the name, it also fails to apply other
+    /// quotas that it reads together with that one (`ClientQuotaMetadataManager.handleIpQuota`).
     pub(super) fn import_ip(&mut self, ip: &str, znode_path: &str, znode: &Znode) -> StepResult {
         let records = self.import_only_quotas(&[(IP, ip)], quota::ip_quota, znode_path, znode)?;
         let is_host_name = matches!(parse_entity(ip), Ok(Some(name)) if name.parse::<IpAddr>().is_err());
@@ -111,18 +112,19 @@ impl ZnodeImporter {
         key: &str,
         text: &str,
     ) -> Result<MetadataRecord, ImportFault> {
-        let take_out = || ImportRemedy::DeleteProperty(key.to_owned());
-        let nobody = || MalformedData::new("the default user can't have credentials").with_remedy(take_out());
-        let user = user.ok_or_else(nobody)?;
+        let delete_property = || ImportRemedy::DeleteProperty(key.to_owned());
+        let default_user_fault =
+            || MalformedData::new("the default user can't have credentials").with_remedy(delete_property());
+        let user = user.ok_or_else(default_user_fault)?;
         let version = self.context.metadata_version;
         if !version.supports_scram() {
             let reason = MalformedData::new(format!("metadata.version {version} can't hold SCRAM credentials"));
             return Err(reason.with_remedy(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_5_IV2)));
         }
-        let credential = scram::decode(text).map_err(|reason| reason.with_remedy(take_out()))?;
+        let credential = scram::decode(text).map_err(|reason| reason.with_remedy(delete_property()))?;
         let key = metadata_core::image::ScramKey { user: user.into(), mechanism };
         let record = credential.to_record(&key).into();
-        check_size(&record).map_err(|reason| reason.with_remedy(take_out()))?;
+        check_size(&record).map_err(|reason| reason.with_remedy(delete_property()))?;
         Ok(record)
     }
 
@@ -179,7 +181,7 @@ fn properties(znode: &Znode) -> Result<BTreeMap<String, String>, ImportFault> {
 /// The same path with each name encoded as in Kafka.
 fn canonical_path(znode_path: &str) -> String {
     let names = znode_path.split('/').map(|name| match parse_entity(name) {
-        Err(BadName::NotCanonical(right)) => right,
+        Err(BadName::NotCanonical(canonical)) => canonical,
         _ => name.to_owned(),
     });
     names.collect::<Vec<_>>().join("/")

@@ -9,8 +9,8 @@ use super::VendorFeature;
 use super::findings::ImportFault;
 use crate::znode::MalformedData;
 
-/// How to repair an [`ImportProblem`](super::ImportProblem). Every problem has a remedy, because a reason only becomes a problem
-/// through `MalformedData::with_remedy`. A test follows each kind of remedy and imports again.
+/// How to repair an [`ImportProblem`](super::ImportProblem). Every problem has a remedy. A test applies each kind of
+/// remedy, and then imports again.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ImportRemedy {
     /// Set the znode to this empty content, and set its previous content again with Kafka's tools.
@@ -33,7 +33,7 @@ pub enum ImportRemedy {
     ClearThrottles(String),
     /// Give the controller the brokers' secret. If it is lost, remove this property and set it again.
     ProvideSecret(String),
-    /// Use a metadata version that supports it: this one, or a later one.
+    /// Use this metadata version or a later one, because the present one can't hold the znode's content.
     RaiseMetadataVersion(MetadataVersion),
     /// Move the znode's content to this path, if it doesn't exist, and delete the znode.
     MoveTo(String),
@@ -56,7 +56,7 @@ pub enum ImportRemedy {
     StopUsingFeature(VendorFeature),
     /// Restore what is missing, or confirm that it was deleted on purpose.
     RestoreSettings,
-    /// Nothing needs to be repaired: it changed while it was read.
+    /// Nothing needs to be repaired. The znodes changed while they were read, so the import only has to be repeated.
     ReadAgain,
 }
 

@@ -42,7 +42,7 @@ impl ZnodeImporter {
             self.note_deleted_meanwhile(znodes.name);
             return Vec::new();
         };
-        let problems = self.findings.problem_count();
+        let problems_before = self.findings.problem_count();
         let topic_path = path::topic(znodes.name);
         if znodes.name.chars().count() > TOPIC_NAME_LENGTH_MAX {
             self.findings.warn_unsupported(
@@ -54,9 +54,9 @@ impl ZnodeImporter {
                 ),
             );
         }
-        let mut all = std::iter::once(znode).chain(znodes.states.values());
+        let mut topic_and_states = std::iter::once(znode).chain(znodes.states.values());
         if let Some(vendors) = &mut self.vendors
-            && all.any(|znode| znode.content().is_some_and(has_observers))
+            && topic_and_states.any(|znode| znode.content().is_some_and(has_observers))
         {
             vendors.check_observers(&topic_path);
         }
@@ -87,8 +87,8 @@ impl ZnodeImporter {
         if let Some(Err(reason)) = record.as_ref().map(check_size) {
             self.findings.add_problem(&topic_path, reason.with_remedy(ImportRemedy::RestoreTopic));
         }
-        let all = record.into_iter().chain(configs).chain(partitions).collect();
-        let step = if self.findings.problem_count() == problems { Ok(all) } else { Ok(Vec::new()) };
+        let records = record.into_iter().chain(configs).chain(partitions).collect();
+        let step = if self.findings.problem_count() == problems_before { Ok(records) } else { Ok(Vec::new()) };
         self.conclude(&topic_path, step)
     }
 
@@ -112,20 +112,20 @@ impl ZnodeImporter {
         let topic = TopicZnode::decode(znode.data.as_deref().unwrap_or_default())
             .map_err(|error| error.with_remedy(ImportRemedy::RestoreTopic))?;
 
-        let another_id = |reason: String| MalformedData::new(reason).with_remedy(ImportRemedy::RestoreTopicId);
-        let known = self.known_topic_ids.get(name).copied();
-        let derived = || self.cluster_id.as_ref().map(|cluster_id| derived_topic_id(cluster_id, name));
-        let fallback_id = if topic.topic_id.is_none() { known.or_else(derived) } else { None };
+        let id_fault = |reason: String| MalformedData::new(reason).with_remedy(ImportRemedy::RestoreTopicId);
+        let id_on_brokers = self.known_topic_ids.get(name).copied();
+        let derive_id = || self.cluster_id.as_ref().map(|cluster_id| derived_topic_id(cluster_id, name));
+        let fallback_id = if topic.topic_id.is_none() { id_on_brokers.or_else(derive_id) } else { None };
         if let Some(topic_id) = fallback_id {
-            let whose = if known.is_some() { ", the one in its directories on the brokers" } else { "" };
-            self.findings.warn(topic_path, format!("the topic has no id and gets {topic_id}{whose}"));
+            let origin = if id_on_brokers.is_some() { ", the one in its directories on the brokers" } else { "" };
+            self.findings.warn(topic_path, format!("the topic has no id and gets {topic_id}{origin}"));
         }
-        let topic_id = topic.topic_id.or(fallback_id).ok_or_else(|| another_id("the topic has no id".to_owned()))?;
+        let topic_id = topic.topic_id.or(fallback_id).ok_or_else(|| id_fault("the topic has no id".to_owned()))?;
         if topic_id.0.is_zero() {
-            return Err(another_id("the topic's id is zero, which Kafka reserves".to_owned()));
+            return Err(id_fault("the topic's id is zero, which Kafka reserves".to_owned()));
         }
         if let Some(other) = self.topic_ids.insert(topic_id, Arc::from(name)).filter(|other| **other != *name) {
-            return Err(another_id(format!("topic {other:?} has the same id {topic_id}")));
+            return Err(id_fault(format!("topic {other:?} has the same id {topic_id}")));
         }
 
         let replicas = topic.partitions.values().flat_map(|assignment| assignment.replicas.iter().copied());
@@ -202,13 +202,13 @@ fn check_assignment(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
         ("removing replicas", "removing_replicas", removing),
     ];
     let no_replicas = || MalformedData::new("it has no replicas").with_remedy(ImportRemedy::RestoreTopic);
-    let brokers_of = |list: &[NodeId]| -> Vec<NodeId> {
+    let distinct_valid_brokers = |list: &[NodeId]| -> Vec<NodeId> {
         let mut seen = BTreeSet::new();
         list.iter().copied().filter(|id| id.0 >= 0 && seen.insert(*id)).collect()
     };
     for (name, key, list) in lists {
-        check_brokers(name, list).map_err(|reason| match brokers_of(list) {
-            none if none.is_empty() && key == "partitions" => no_replicas(),
+        check_brokers(name, list).map_err(|reason| match distinct_valid_brokers(list) {
+            brokers if brokers.is_empty() && key == "partitions" => no_replicas(),
             brokers => reason.with_remedy(ImportRemedy::SetBrokers { key, brokers }),
         })?;
     }
@@ -227,7 +227,7 @@ fn check_brokers(name: &str, list: &[NodeId]) -> Result<(), MalformedData> {
     }
 }
 
-/// Checks for errors that no controller writes into a state.
+/// Checks a partition's state for errors that no controller would make: a negative leader epoch, or an invalid ISR.
 fn check_state(state: &PartitionState) -> Result<(), MalformedData> {
     if state.leader_epoch.0 < 0 {
         return Err(MalformedData::new(format!("`leader_epoch` is {}, below 0", state.leader_epoch)));
@@ -235,10 +235,11 @@ fn check_state(state: &PartitionState) -> Result<(), MalformedData> {
     check_brokers("in-sync replicas (`isr`)", &state.isr)
 }
 
-/// The leader and in-sync replicas that are not replicas, which is possible for a moment during a reassignment.
+/// The leader and the ISR members that are not among the assigned replicas. That can happen briefly during a
+/// reassignment.
 fn find_non_replica_members(state: &PartitionState, assignment: &ReplicaAssignment) -> BTreeSet<NodeId> {
-    let known = state.isr.iter().copied().chain(state.leader);
-    known.filter(|id| !assignment.replicas.contains(id)).collect()
+    let members = state.isr.iter().copied().chain(state.leader);
+    members.filter(|id| !assignment.replicas.contains(id)).collect()
 }
 
 /// The state that Kafka assumes for a partition without one.

@@ -1,4 +1,5 @@
-//! Imports a whole tree that is in memory. This also documents the order of the families as code.
+//! Imports a whole tree that is in memory. [`import_tree`] is also the reference for the order in which the families of
+//! znodes are imported.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,9 +64,9 @@ pub fn import_tree(
     }
     import_children(tree, path::IPS, &mut importer, &mut records);
 
-    for alone in [path::PRODUCER_IDS, path::REASSIGNMENTS] {
-        if let Some(znode) = tree.get(alone) {
-            records.extend(importer.import_znode(alone, znode));
+    for znode_path in [path::PRODUCER_IDS, path::REASSIGNMENTS] {
+        if let Some(znode) = tree.get(znode_path) {
+            records.extend(importer.import_znode(znode_path, znode));
         }
     }
 

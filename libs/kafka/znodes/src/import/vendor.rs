@@ -1,4 +1,5 @@
-//! What other distributions of Kafka have put into the metadata, and Apache Kafka doesn't know.
+//! Finds features and configs that other distributions of Kafka have put into the metadata, and that Apache Kafka
+//! doesn't know.
 //!
 //! | in ZooKeeper | for Apache Kafka | here |
 //! | --- | --- | --- |
@@ -8,10 +9,11 @@
 //! | any other config that no release has | brokers ignore it, and a topic that has one can't be changed | warning |
 //!
 //! Each is reported once, however many topics have it. The first three are described in Confluent's documentation
-//! ("Tiered Storage", "Multi-Region Clusters"). How a znode names observers is not, so any key that ends in `observers`
-//! counts, unless its value is empty.
+//! ("Tiered Storage", "Multi-Region Clusters"). The format in which a znode lists observers is not documented, so any
+//! key that ends in `observers` counts, unless its value is empty.
 //!
-//! Only the import of a whole cluster looks for them, because afterwards it is too late to refuse.
+//! Only the import of a whole cluster looks for these, because after that import it is too late to refuse the
+//! migration.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +82,7 @@ impl VendorFinding {
     fn config(resource: ConfigResourceType, name: &str, value: &str) -> Option<Self> {
         let value = value.trim();
         match name {
-            // For a broker it is the default of new topics.
+            // As a broker config, this turns tiering on for new topics, so it counts too.
             "confluent.tier.enable" if value.eq_ignore_ascii_case("true") => {
                 return Some(Self::Feature(VendorFeature::TieredStorage));
             }
@@ -103,7 +105,7 @@ impl VendorFinding {
     }
 }
 
-/// What was found, with the first znode that has it, and how many more there are.
+/// Each finding, with the path of the first znode that has it, and the number of further znodes that have it.
 #[derive(Debug, Default)]
 pub(super) struct VendorFindings(BTreeMap<VendorFinding, (String, u64)>);
 

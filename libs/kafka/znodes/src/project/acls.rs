@@ -33,7 +33,7 @@ impl AclPlace<'_> {
 /// Where a pattern is stored in ZooKeeper, or why it can't be. KRaft allows names with slashes, which would be nested
 /// znodes in ZooKeeper.
 pub(super) fn locate_znode(pattern: &ResourcePattern) -> Result<AclPlace<'_>, UnrepresentableEntity> {
-    let lost = |reason: String| {
+    let unrepresentable = |reason: String| {
         let ResourcePattern { resource_type, name, pattern_type } = pattern;
         let kind = match ResourceType::from_code(*resource_type) {
             Some(resource) => resource.directory().to_owned(),
@@ -43,11 +43,11 @@ pub(super) fn locate_znode(pattern: &ResourcePattern) -> Result<AclPlace<'_>, Un
         unrepresentable_entity(format!("acl of {kind} {name:?}{mark}"), reason)
     };
     let resource = ResourceType::from_code(pattern.resource_type)
-        .ok_or_else(|| lost("ZooKeeper has no such resource type".to_owned()))?;
+        .ok_or_else(|| unrepresentable("ZooKeeper has no such resource type".to_owned()))?;
     let kind = PatternType::from_code(pattern.pattern_type)
-        .ok_or_else(|| lost(format!("ZooKeeper has no pattern type {}", pattern.pattern_type)))?;
+        .ok_or_else(|| unrepresentable(format!("ZooKeeper has no pattern type {}", pattern.pattern_type)))?;
     match path_component_error(&pattern.name) {
-        Some(reason) => Err(lost(format!("its name is not a znode: {reason}"))),
+        Some(reason) => Err(unrepresentable(format!("its name is not a znode: {reason}"))),
         None => Ok(AclPlace { pattern: kind, resource, name: &pattern.name }),
     }
 }
@@ -111,8 +111,8 @@ pub(super) fn names(image: &MetadataImage, pattern: PatternType, resource: Resou
     patterns.filter(|key| key.pattern_type == pattern.code()).map(|key| &*key.name).collect()
 }
 
-/// Writes each changed resource completely. The entries of both images show which ones changed, because a removed entry
-/// is only in the earlier one.
+/// Rewrites the whole znode of each resource whose entries have changed. The changed resources are taken from the
+/// entries of both images, because a removed entry is only in the earlier one.
 pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     let mut touched: BTreeSet<&ResourcePattern> = BTreeSet::new();
     for item in before.acls().entry_map().diff(after.acls().entry_map()) {

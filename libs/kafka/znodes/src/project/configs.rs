@@ -179,7 +179,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
                 planner
                     .replace(&entity, &znode_path, old, new, |entries| encode_config(&znode_path, &entries.0, context));
             }
-            // What is being removed is not a loss.
+            // A config that ZooKeeper can't hold is reported only if it is being set, not if it is being removed.
             Err(lost) => planner.note_unrepresentable(new.map(|_| lost)),
         }
     }

@@ -67,13 +67,14 @@ impl EntityKind {
         Self::Tokens,
     ];
 
-    /// Whether plans write entities of this kind. They write settings only if the log decides them.
+    /// Whether plans write entities of this kind. Settings, such as configs, quotas and ACLs, are written only under
+    /// [`SettingsAuthority::FromTheLog`].
     pub fn is_written_under(self, settings: SettingsAuthority) -> bool {
         settings == SettingsAuthority::FromTheLog || matches!(self, Self::Containers | Self::Topics | Self::ProducerIds)
     }
 
-    /// The parents of entities of this kind: [`ProjectedEntity::from_path`] returns the entity for each of their children. Empty for
-    /// the two kinds with a single entity.
+    /// The paths of the znodes whose children are the entities of this kind; [`ProjectedEntity::from_path`] returns the
+    /// entity for such a child. The list is empty for the two kinds that have a single entity.
     pub fn parents(self) -> Vec<String> {
         let fixed = |paths: &[&str]| paths.iter().map(|path| (*path).to_owned()).collect();
         match self {
@@ -134,8 +135,8 @@ impl ProjectedEntity {
         }
     }
 
-    /// The entity's znodes, each of which includes everything below it; for [`ProjectedEntity::Containers`] only the znodes
-    /// themselves.
+    /// The paths of the entity's topmost znodes. Everything below them belongs to the entity too, except for
+    /// [`ProjectedEntity::Containers`], which consists of only these znodes.
     pub fn roots(&self) -> Vec<String> {
         match self {
             Self::Containers => path::containers().filter(|path| path != path::PRODUCER_IDS).collect(),

@@ -88,7 +88,8 @@ pub enum SettingsAuthority {
 }
 
 impl SettingsAuthority {
-    /// [`PROJECTION_VERSION`] as the marker contains it. It differs for the two values, because a successor must count
+    /// The projection version that is stored in the marker: twice [`PROJECTION_VERSION`], plus one for
+    /// [`Self::InZooKeeper`]. The authority is part of it, because a controller that continues a plan must arrive at
     /// the same operations.
     pub const fn projection_version(self) -> u32 {
         match self {
@@ -97,7 +98,8 @@ impl SettingsAuthority {
         }
     }
 
-    /// The value for a marker with this version; `None` if the marker is older than this distinction.
+    /// The reverse of [`Self::projection_version`]. `None` for a version below 4, which did not yet encode the
+    /// authority.
     pub const fn from_projection_version(projection_version: u32) -> Option<Self> {
         match projection_version {
             0..4 => None,
@@ -148,7 +150,7 @@ pub struct ProjectionPlan {
 }
 
 impl ProjectionPlan {
-    /// The indices of the operations that must not be sent, each with nothing as its replacement.
+    /// The indices of the operations that must not be sent, each mapped to [`OpReplacement::Nothing`].
     pub fn withheld_ops(&self) -> BTreeMap<u32, OpReplacement> {
         let ops = (0u32..).zip(&self.ops);
         ops.filter(|(_, op)| self.withheld.contains(&op.entity))
@@ -170,7 +172,7 @@ pub fn project(before: &MetadataImage, after: &MetadataImage, context: &Projecti
             MetadataFamily::Features | MetadataFamily::Registrations => {}
             MetadataFamily::Topics => topics::project(before, after, &mut planner),
             MetadataFamily::Configs if writes_settings => configs::project(before, after, &mut planner),
-            // A user's znode contains both.
+            // `quotas::project` plans the credentials too, because a user's znode contains both.
             MetadataFamily::Quotas if writes_settings => quotas::project(before, after, &mut planner),
             MetadataFamily::Credentials => {}
             MetadataFamily::ProducerIds => project_producer_id(before, after, &mut planner),
@@ -193,12 +195,15 @@ pub fn project(before: &MetadataImage, after: &MetadataImage, context: &Projecti
 }
 
 fn project_producer_id(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
-    // ZooKeeper's counter is above a reserved range already, and brokers may have raised it further.
+    // Nothing is written while the log hands out ids from a reserved range, because ZooKeeper's counter is already
+    // above that range, and brokers may have raised it further.
     if before.producer_id() != after.producer_id() && ReservedRange::containing(before.producer_id()).is_none() {
         planner.set(&ProjectedEntity::ProducerIds, path::PRODUCER_IDS, producer_id_block(after));
     }
 }
 
+/// The data of the producer id znode: a block that ends just before the image's next id, or at the end of the reserved
+/// range that contains this id. `None` if no id was handed out.
 fn producer_id_block(image: &MetadataImage) -> Option<Bytes> {
     let next = image.producer_id();
     ReservedRange::containing(next)

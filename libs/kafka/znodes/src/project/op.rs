@@ -13,12 +13,13 @@ use crate::znode::access::ZnodeAccess;
 pub enum ZnodeLifetime {
     /// The znode stays until it is deleted.
     Persistent,
-    /// The same, but ZooKeeper appends a number to the path.
+    /// Like `Persistent`, but ZooKeeper appends a sequence number to the path.
     PersistentSequential,
 }
 
-/// One operation. It has no expected version of its znode, because the chain's checks fence every multi as a whole. The
-/// chain adds one where brokers write too: to the producer id block, and to settings that both sides change.
+/// One operation on a znode. It has no expected version, because the write chain fences every multi as a whole. The
+/// chain adds an expected version only where brokers write too: for the producer id block, and for settings that both
+/// sides change.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ZnodeOp {
     /// Creates a znode, whose parent must exist.
@@ -113,9 +114,9 @@ pub enum OpReplacement {
 }
 
 impl ZnodeOp {
-    /// Returns how to get the same effect in the present state. This is one table of Kafka's rules for results ("exists
-    /// is fine", "no node is fine", "set, else create"): a leftover node doesn't prevent the creation of a topic, a
-    /// missing state is created, and deleting a missing node succeeds.
+    /// Returns how to get this operation's effect, given the state that was `found` at its path. The cases are Kafka's
+    /// rules for such errors, in one table: creating an existing znode sets its data, setting a missing znode creates
+    /// it, and deleting a missing znode succeeds.
     pub fn replan(&self, found: PathState, access: ZnodeAccess) -> OpReplacement {
         match self {
             Self::Create { .. } | Self::Set { .. } if !found.parent_exists => OpReplacement::FullSync,

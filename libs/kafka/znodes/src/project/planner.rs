@@ -71,8 +71,8 @@ impl<'c> OpPlanner<'c> {
         version.max(epoch)
     }
 
-    /// Takes a znode that contains all of something from one state to another (it is created, set, deleted, or left
-    /// alone), and then notifies brokers.
+    /// Plans the change of one znode from `before` to `after`, where `None` means that it does not exist. If the two
+    /// differ, the znode is created, set or deleted, and the brokers are notified.
     pub(super) fn replace<T: PartialEq>(
         &mut self,
         entity: &ProjectedEntity,

@@ -141,7 +141,7 @@ impl<'a> ImageProjector<'a> {
         })
     }
 
-    /// The znodes below a container that are not containers.
+    /// The znodes below `container`, except for nested containers and their content.
     fn below(&self, container: &str) -> Box<dyn Iterator<Item = ExpectedZnode> + '_> {
         let kind = match container {
             path::TOPICS => {
@@ -173,7 +173,8 @@ impl<'a> ImageProjector<'a> {
         Box::new(names.filter_map(move |name| acls::node(self.image, pattern, resource, name)))
     }
 
-    /// Why nothing may be written to an entity's znodes, although the image contains it.
+    /// Why an entity's znodes must not be written although the image contains the entity; `None` if they may be
+    /// written.
     pub(crate) fn withholding_reason(&self, entity: &ProjectedEntity) -> Option<UnrepresentableEntity> {
         configs::withholding_reason(self.image, entity, self.context)
     }

@@ -18,7 +18,7 @@ use crate::znode::name::{self, path_component_error};
 use crate::znode::quota::{self, CLIENT_ID, IP, QuotaType, USER};
 use crate::znode::{MalformedData, config, path, scram};
 
-/// The properties of one node; never empty where an `Option` is used.
+/// The properties of one znode. Where they are wrapped in an `Option`, `None` is used instead of an empty map.
 type NodeProperties = BTreeMap<String, String>;
 
 /// Where an entity's quotas are stored, as names of znodes.
@@ -74,14 +74,14 @@ fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (NodeProper
             );
         }
     };
-    let known: fn(&str) -> Option<QuotaType> = match place {
+    let quota_type_of: fn(&str) -> Option<QuotaType> = match place {
         QuotaPlace::Ip(_) => quota::ip_quota,
         QuotaPlace::User(_) | QuotaPlace::UserClient(..) | QuotaPlace::Client(_) => quota::user_or_client_quota,
     };
     let mut properties = NodeProperties::new();
     let mut losses = Vec::new();
     for (key, value) in entries {
-        let text = match known(key) {
+        let text = match quota_type_of(key) {
             Some(quota) => quota::format_value(quota, value.0),
             None => Err("ZooKeeper has no such quota"),
         };
@@ -248,13 +248,15 @@ impl UserChange {
     }
 }
 
-/// Users first, then client ids, then IP addresses, each by the name of its znode.
+/// Plans the changes of quotas and credentials: users first, then client ids, then IP addresses, each sorted by znode
+/// name.
 pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     let mut users: BTreeMap<Arc<str>, UserChange> = BTreeMap::new();
     let mut clients: BTreeMap<Arc<str>, PropertiesChange> = BTreeMap::new();
     let mut ips: BTreeMap<Arc<str>, PropertiesChange> = BTreeMap::new();
-    // Users by name, and whether the user's own quotas or credentials changed, not only those for a client id.
-    let mut touched: BTreeMap<Option<Arc<str>>, bool> = BTreeMap::new();
+    // The users that a change concerns, by name (`None` is the default user). The value is true if the user's own
+    // quotas or credentials changed, and false if only quotas for one of its client ids did.
+    let mut touched_users: BTreeMap<Option<Arc<str>>, bool> = BTreeMap::new();
 
     for item in before.quotas().diff(after.quotas()) {
         let entity = match item {
@@ -267,7 +269,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         if let Some(user) = &user
             && let Ok(QuotaPlace::User(_)) = &place
         {
-            touched.insert(user.clone(), true);
+            touched_users.insert(user.clone(), true);
             continue;
         }
 
@@ -278,7 +280,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         match (place, user) {
             (Ok(QuotaPlace::UserClient(znode, client)), Some(user)) => {
                 users.entry(znode).or_default().clients.insert(client, change);
-                touched.entry(user).or_insert(false);
+                touched_users.entry(user).or_insert(false);
             }
             (Ok(QuotaPlace::Client(client)), _) => {
                 clients.insert(client, change);
@@ -294,10 +296,10 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         let key = match item {
             DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => key,
         };
-        touched.insert(Some(Arc::clone(&key.user)), true);
+        touched_users.insert(Some(Arc::clone(&key.user)), true);
     }
 
-    for (user, own_changed) in touched {
+    for (user, own_changed) in touched_users {
         let old = user_properties(before, user.as_ref()).0;
         let (new, losses) = user_properties(after, user.as_ref());
         if own_changed {
@@ -323,13 +325,12 @@ fn project_users(
     users: &BTreeMap<Arc<str>, UserChange>,
     planner: &mut OpPlanner<'_>,
 ) {
-    let moving: BTreeSet<&Arc<str>> =
+    let restructured_users: BTreeSet<&Arc<str>> =
         users.iter().filter(|(_, change)| change.creates_or_deletes_znodes()).map(|(znode, _)| znode).collect();
-    let had_clients = users_with_clients(before, &moving);
-    let has_clients = users_with_clients(after, &moving);
+    let had_clients = users_with_clients(before, &restructured_users);
+    let has_clients = users_with_clients(after, &restructured_users);
     for (znode, change) in users {
-        let clients = (had_clients.contains(znode), has_clients.contains(znode));
-        project_user(znode, change, clients, planner);
+        project_user(znode, change, had_clients.contains(znode), has_clients.contains(znode), planner);
     }
 }
 
@@ -340,11 +341,18 @@ fn users_with_clients(image: &MetadataImage, users: &BTreeSet<&Arc<str>>) -> BTr
     users.iter().filter(|znode| has_clients(znode)).map(|znode| Arc::clone(znode)).collect()
 }
 
-/// Deletes children before the user's own node, and creates them after it. `clients` is whether the user has client ids
-/// before and after; it is only correct, and only needed, if nodes are created or deleted.
-fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), planner: &mut OpPlanner<'_>) {
+/// Plans the change of one user. Child znodes are deleted before the user's own znode is changed, and created after it.
+///
+/// `had_clients` and `has_clients` say whether the user has quotas for client ids before and after the change. They are
+/// only correct, and only needed, if znodes are created or deleted.
+fn project_user(
+    znode: &Arc<str>,
+    change: &UserChange,
+    had_clients: bool,
+    has_clients: bool,
+    planner: &mut OpPlanner<'_>,
+) {
     let entity = ProjectedEntity::User(Arc::clone(znode));
-    let (had_clients, has_clients) = clients;
     for (client, change) in change.clients.iter().filter(|(_, change)| change.deleted()) {
         change.replace(&entity, &path::user_client(znode, client), planner);
     }

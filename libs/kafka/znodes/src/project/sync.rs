@@ -31,7 +31,7 @@ pub struct SyncPlan {
     pub next_producer_id: Option<ProducerId>,
     /// Whether a partition's state has a higher leader epoch than the image. It stays as it is.
     pub has_newer_state: bool,
-    /// What stays as it is although it differs.
+    /// The entities whose znodes differ from the image, but are left unchanged, each with the reason.
     pub unrepresentable: Vec<UnrepresentableEntity>,
     /// What an operator must know before going back to ZooKeeper, one sentence each.
     pub warnings: Vec<String>,
@@ -46,10 +46,13 @@ pub struct SyncPlan {
 /// reported. Znodes that Kafka doesn't know are kept, and their parents are emptied instead of deleted; but a topic is
 /// deleted with everything below it, as Kafka does.
 ///
-/// Four things are never overwritten. A partition's state with a higher leader epoch stays, because brokers follow that
-/// leader and ignore lower epochs. A config with passwords stays as it is if there is no secret ([`ImageProjector`]
-/// reports that), or if the secret doesn't decrypt them, because writing would destroy values that brokers need at
-/// startup. A producer id block above the image's stays too, because with a lower one ids would be handed out twice.
+/// Four things are never overwritten:
+///
+/// - a partition's state with a higher leader epoch, because brokers follow that leader and ignore lower epochs;
+/// - a config with passwords if there is no secret ([`ImageProjector`] reports that), because writing it would destroy
+///   values that brokers need at startup;
+/// - a config with passwords that the secret doesn't decrypt, for the same reason;
+/// - a producer id block above the image's, because with a lower one ids would be handed out twice.
 pub fn plan_sync(
     projector: &ImageProjector<'_>,
     entity: &ProjectedEntity,
@@ -89,8 +92,9 @@ pub fn plan_sync(
     SyncPlan { ops: plan.ops, unrepresentable: plan.unrepresentable, warnings: plan.warnings, ..sync.plan }
 }
 
-/// The path of a tool's request to delete this topic, if the log keeps the topic. A sync leaves it, because the chain
-/// renames it afterwards, so that it is reported (`ToolRequest` in `store-zk`).
+/// The path of an old tool's request to delete this topic, if there is one although the log still has the topic. The
+/// sync must not delete that znode, because the write chain renames it afterwards, so that it is reported
+/// (`ToolRequest` in `store-zk`).
 fn request_to_delete(
     entity: &ProjectedEntity,
     expected: &[ExpectedZnode],
@@ -113,9 +117,11 @@ fn is_topic_config(path: &str) -> bool {
     matches!(ZnodeKind::of(path), ZnodeKind::TopicConfig(_))
 }
 
-/// Whether the configs of a topic must be left alone: this is so if ZooKeeper decides settings and has some for the
-/// topic. If the topic is neither in the log nor in ZooKeeper, a broker may be about to create it, and its configs come
-/// first.
+/// Whether the sync must leave a topic's config znode alone. That applies only while ZooKeeper decides the settings,
+/// and only in two cases:
+///
+/// - The log and ZooKeeper have the same topic, and ZooKeeper has a config for it.
+/// - Neither has the topic. A broker may be about to create it, and writes the config first.
 fn must_skip_topic_config(
     projector: &ImageProjector<'_>,
     entity: &ProjectedEntity,
@@ -123,14 +129,15 @@ fn must_skip_topic_config(
     actual: &BTreeMap<String, Znode>,
 ) -> bool {
     let ProjectedEntity::Topic(name) = entity else { return false };
-    let is_there = |path: String| actual.contains_key(&path);
-    let is_another = is_another_topic(expected, actual);
-    let is_decided = match (is_there(path::topic(name)), expected.is_empty()) {
-        (true, false) => is_there(path::topic_config(name)) && !is_another,
-        (false, true) => true,
-        (true, true) | (false, false) => false,
+    let exists_in_zookeeper = |path: String| actual.contains_key(&path);
+    let has_other_id = is_another_topic(expected, actual);
+    let is_in_log = !expected.is_empty();
+    let config_must_stay = if exists_in_zookeeper(path::topic(name)) {
+        is_in_log && exists_in_zookeeper(path::topic_config(name)) && !has_other_id
+    } else {
+        !is_in_log
     };
-    projector.context().settings == SettingsAuthority::InZooKeeper && is_decided
+    projector.context().settings == SettingsAuthority::InZooKeeper && config_must_stay
 }
 
 struct EntitySync<'p> {
@@ -141,8 +148,9 @@ struct EntitySync<'p> {
 }
 
 impl EntitySync<'_> {
-    /// Paths that must be deleted: known znodes that are not expected, unless something unknown is below them, because
-    /// that was never read. Also everything of a topic with another id, and everything below a deleted topic.
+    /// The paths that must be deleted: the entity's znodes that are not expected, with everything below them, and all
+    /// znodes of a topic that has another id. Except in a topic, unknown znodes and their ancestors are kept, because
+    /// the import never read them.
     fn find_surplus<'a>(
         &mut self,
         expected: &[ExpectedZnode],
@@ -156,8 +164,8 @@ impl EntitySync<'_> {
         // Parents come before children, so one pass finds everything that must be deleted with its parent.
         for path in sorted {
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-            let known = ProjectedEntity::from_path(path).as_ref() == Some(self.entity);
-            let is_unexpected = known && !expected_paths.contains(path);
+            let belongs_to_entity = ProjectedEntity::from_path(path).as_ref() == Some(self.entity);
+            let is_unexpected = belongs_to_entity && !expected_paths.contains(path);
             if surplus.contains(parent) || another_topic || is_unexpected {
                 surplus.insert(path);
             }
@@ -175,13 +183,13 @@ impl EntitySync<'_> {
         for path in unknown {
             surplus.remove(path);
             self.planner.warn(format!("{path} is not one of Kafka's znodes, so it is kept"));
-            for above in path.match_indices('/').filter_map(|(end, _)| path.get(..end)) {
-                let was_surplus = surplus.remove(above);
-                let has_content = |znode: &Znode| !is_empty_equivalent(&ZnodeKind::of(above), znode.content());
-                if was_surplus && actual.get(above).is_some_and(has_content) {
+            for ancestor in path.match_indices('/').filter_map(|(end, _)| path.get(..end)) {
+                let was_surplus = surplus.remove(ancestor);
+                let has_content = |znode: &Znode| !is_empty_equivalent(&ZnodeKind::of(ancestor), znode.content());
+                if was_surplus && actual.get(ancestor).is_some_and(has_content) {
                     self.plan.written += 1;
-                    self.planner.set(self.entity, above, None);
-                    self.planner.notify(self.entity, above);
+                    self.planner.set(self.entity, ancestor, None);
+                    self.planner.notify(self.entity, ancestor);
                 }
             }
         }
@@ -198,8 +206,9 @@ impl EntitySync<'_> {
             // No notification is needed for a config that is deleted with its topic, nor for a znode that is created
             // again at once.
             let place = ZnodeKind::of(path);
-            let comes_back = expected_paths.contains(path) || matches!(place, ZnodeKind::TopicConfig(_));
-            if !comes_back && !actual.get(path).is_some_and(|znode| is_empty_equivalent(&place, znode.content())) {
+            let needs_notification = !expected_paths.contains(path) && !matches!(place, ZnodeKind::TopicConfig(_));
+            if needs_notification && !actual.get(path).is_some_and(|znode| is_empty_equivalent(&place, znode.content()))
+            {
                 self.planner.notify(self.entity, path);
             }
         }
@@ -224,10 +233,12 @@ impl EntitySync<'_> {
             ZnodeComparison::VersionAhead { version, epoch } => self.warn_ahead(node, version, epoch),
             ZnodeComparison::VersionBehind { version, epoch } => {
                 if let Some(data) = &node.data {
-                    let before = self.planner.len();
+                    let ops_before = self.planner.len();
                     self.planner.pad_version_to_epoch(self.entity, &node.path, data, version, epoch);
                     // If the gap is too wide, nothing is written.
-                    self.plan.written += u64::from(self.planner.len() > before);
+                    if self.planner.len() > ops_before {
+                        self.plan.written += 1;
+                    }
                 }
             }
             ZnodeComparison::Undecryptable(reason) => {

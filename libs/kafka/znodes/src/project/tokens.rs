@@ -51,9 +51,15 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             DiffItem::Remove(id, old) => (id, Some(old), None),
             DiffItem::Update { old: (id, old), new: (_, new) } => (id, Some(old), Some(new)),
         };
-        let placed = |token: &&Arc<DelegationToken>| unrepresentable_token(id, token).is_none();
+        let is_representable = |token: &&Arc<DelegationToken>| unrepresentable_token(id, token).is_none();
         let entity = ProjectedEntity::Token(Arc::clone(id));
-        planner.replace(&entity, &path::token(id), old.filter(placed), new.filter(placed), |token| data(id, token));
+        planner.replace(
+            &entity,
+            &path::token(id),
+            old.filter(is_representable),
+            new.filter(is_representable),
+            |token| data(id, token),
+        );
         planner.note_unrepresentable(new.and_then(|token| unrepresentable_token(id, token)));
     }
 }

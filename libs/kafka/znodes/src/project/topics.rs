@@ -46,13 +46,13 @@ fn state_data(registration: &PartitionRegistration, controller_epoch: ZkControll
     .encode()
 }
 
-/// Whether both give the same partition state.
+/// Whether two registrations project to the same partition state.
 fn same_state(one: &PartitionRegistration, other: &PartitionRegistration) -> bool {
     let same_leadership = one.leader == other.leader && one.leader_epoch == other.leader_epoch;
     same_leadership && one.isr == other.isr && one.leader_recovery_state == other.leader_recovery_state
 }
 
-/// Whether both give the same assignment in the topic's znode.
+/// Whether two registrations project to the same assignment in the topic's znode.
 fn same_assignment(one: &PartitionRegistration, other: &PartitionRegistration) -> bool {
     one.replicas == other.replicas
         && one.adding_replicas == other.adding_replicas
@@ -233,9 +233,9 @@ fn change_topic(after: &MetadataImage, id: TopicId, changes: &PartitionChanges<'
     }
 }
 
-/// Plans one set for each change of the partition, because the znode's version must count changes as the partition's
-/// epoch does. Kafka merges several changes into one set, and then brokers that were not restarted ignore the next
-/// controller's requests.
+/// Plans one `setData` for each step of the partition's epoch, so that the znode's version stays equal to that epoch.
+/// Kafka's migration merges several changes into one write, so after a rollback the brokers that were not restarted
+/// ignore the next controller's requests.
 fn change_partition(
     entity: &ProjectedEntity,
     name: &str,
@@ -250,6 +250,7 @@ fn change_partition(
     if to > from {
         let data = state_data(after, planner.context.zk_epoch);
         let reached = planner.pad_version_to_epoch(entity, &state_path, &data, from, to);
+        // If the gap was too wide to pad, nothing was written, so the new state is set once.
         if reached != to {
             planner.set(entity, state_path, Some(data));
         }

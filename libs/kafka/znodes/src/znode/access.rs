@@ -17,8 +17,8 @@ const SENSITIVE: [&str; 3] = ["/config/users", "/config/brokers", "/delegation_t
 
 /// The access list for a znode created at `path`; `secure` is `zookeeper.set.acl`.
 ///
-/// The path must be complete. Kafka's migration chooses the list of new config nodes by the path without its root, so
-/// that any client can read credentials.
+/// The path must be absolute. Kafka's own migration chooses the list for new config znodes by a path without its root,
+/// with the result that any client can read credentials.
 pub fn access_for(path: &str, secure: bool) -> ZnodeAccess {
     if !secure || path == "/consumers" {
         ZnodeAccess::Open

@@ -129,7 +129,8 @@ const PERMISSIONS: [&str; 4] = ["Unknown", "Any", "Deny", "Allow"];
 /// Kafka's code for a word it does not know.
 pub const UNKNOWN: i8 = 0;
 
-/// The code of a word: first the exact word, then its upper case (`SecurityUtils.java`), otherwise [`UNKNOWN`].
+/// The code of a word, which is its index in `words`. An exact match is tried first, then one that ignores case
+/// (`SecurityUtils.java`). Without a match the code is [`UNKNOWN`].
 fn code(words: &[&str], word: &str) -> i8 {
     let upper = word.to_uppercase();
     let index = words

@@ -1,5 +1,6 @@
 //! `/brokers/ids/N`: a running ZooKeeper-mode broker (Kafka: `BrokerIdZNode`). It is read to find out which brokers are
-//! running. For Kafka 2.8 the active controller writes one for itself, with a mark.
+//! running. For brokers of Kafka 2.8 the active controller also registers itself there, with an extra key that marks it
+//! as a controller.
 
 use std::collections::BTreeMap;
 
@@ -87,8 +88,9 @@ impl BrokerIdZnode {
         })
     }
 
-    /// The broker's `metadata.version`, if it can be determined: from a feature, which no release of Kafka writes here,
-    /// or from a JSON version that is older than the one written since 2.7-IV0.
+    /// The metadata versions that the broker supports, if the znode reveals them. They come from the feature
+    /// `metadata.version`, although no release of Kafka writes it here. Without it, a JSON version from before 2.7-IV0
+    /// shows that the broker's protocol is older than KRaft.
     pub fn metadata_versions(&self) -> Option<MetadataVersionRange> {
         match self.features.get(MetadataVersion::FEATURE_NAME) {
             Some((min, max)) => MetadataVersionRange::of_levels(*min, *max),
@@ -103,7 +105,7 @@ impl BrokerIdZnode {
 /// The key that marks the registration of a controller. Kafka ignores it.
 const CONTROLLER_MARK: &str = "zk2kraft.controller";
 
-/// The registration of a controller that stands in for brokers' listeners at these addresses.
+/// Encodes the registration of a controller, with the addresses of its relays as its listeners.
 pub fn encode_controller(relays: &BTreeMap<String, ListenerEndpoint>) -> Bytes {
     let address = |(name, ListenerEndpoint { host, port, .. }): (&String, &ListenerEndpoint)| match host.contains(':') {
         true => format!("{name}://[{host}]:{port}"),

@@ -80,7 +80,8 @@ impl JsonObject {
         self.keys.contains_key(key)
     }
 
-    /// Whether there is more than empty lists, objects and texts at any of these keys.
+    /// Whether any key that `is_meant` selects has a value other than null, an empty string, or lists and objects of
+    /// only those.
     pub(super) fn has_content_at(&self, is_meant: impl Fn(&str) -> bool) -> bool {
         self.keys.iter().any(|(key, value)| is_meant(key) && has_content(value))
     }

@@ -20,7 +20,7 @@ pub struct MigrationMarker {
     /// The end of the last batch that is completely in ZooKeeper. The node contains the offset of the batch's last
     /// record (inclusive) and its epoch, or −1 and −1 for [`Position::START`].
     pub position: Position,
-    /// The write chain's own state.
+    /// Our own keys, which hold the state of the write chain; `None` if Kafka wrote the marker.
     pub chain: Option<ChainState>,
 }
 
@@ -29,7 +29,7 @@ pub struct MigrationMarker {
 pub struct ChainState {
     /// The log that is projected.
     pub quorum: QuorumIdentity,
-    /// The version of `/controller_epoch` since the claim.
+    /// The data version that `/controller_epoch` has had since the claim.
     pub epoch_zk_version: ZkVersion,
     /// When the epoch of the controller that wrote the marker began, according to the LeaderChange record in its log;
     /// `None` if that is unknown.
@@ -46,8 +46,8 @@ pub struct ChainState {
     pub projection: u32,
     /// Whether ZooKeeper was found to have gone back in time, and its settings have not been repaired since.
     pub restored: bool,
-    /// Whether a claim has found the marker deleted or emptied, so that the znode's age no longer shows since when the brokers
-    /// have had no controller of their own.
+    /// Whether a claim found the marker deleted or emptied, and wrote it anew. The znode's creation time then no longer
+    /// shows how long the brokers have been without a ZooKeeper-mode controller.
     pub recreated: bool,
 }
 

@@ -153,11 +153,11 @@ pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) ->
         *target = *byte;
     }
 
-    let job = EncryptionScheme { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
+    let scheme = EncryptionScheme { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
     let encrypted = match key_length {
-        KeyLength::Bits128 => job.encrypt::<Aes128>(password.as_bytes()),
-        KeyLength::Bits192 => job.encrypt::<Aes192>(password.as_bytes()),
-        KeyLength::Bits256 => job.encrypt::<Aes256>(password.as_bytes()),
+        KeyLength::Bits128 => scheme.encrypt::<Aes128>(password.as_bytes()),
+        KeyLength::Bits192 => scheme.encrypt::<Aes192>(password.as_bytes()),
+        KeyLength::Bits256 => scheme.encrypt::<Aes256>(password.as_bytes()),
     };
 
     let mut parameters = vec![
@@ -305,12 +305,12 @@ impl<'t> CipherParameters<'t> {
     }
 
     fn decode(&self, secret: &PasswordSecret) -> Result<String, MalformedData> {
-        let with = |secret: &str| {
+        let decrypt_with = |secret: &str| {
             let password = String::from_utf8(self.decrypt(secret.as_bytes())?).map_err(|_| wrong_secret())?;
             if utf16_len(&password) == self.password_length { Ok(password) } else { Err(wrong_secret()) }
         };
-        match (with(&secret.secret), &secret.old) {
-            (Err(_), Some(old)) => with(old),
+        match (decrypt_with(&secret.secret), &secret.old) {
+            (Err(_), Some(old)) => decrypt_with(old),
             (result, _) => result,
         }
     }
@@ -519,9 +519,9 @@ impl CipherMode {
             let mut block = register.into();
             cipher.encrypt_block(&mut block);
             let stream: CipherBlock = block.into();
-            let other: Vec<u8> = chunk.iter().zip(stream).map(|(byte, mask)| byte ^ mask).collect();
+            let output: Vec<u8> = chunk.iter().zip(stream).map(|(byte, mask)| byte ^ mask).collect();
             let encrypted = match direction {
-                CipherDirection::Encrypt => &other,
+                CipherDirection::Encrypt => &output,
                 CipherDirection::Decrypt => chunk,
             };
             // The last block may be short, but no block follows it.
@@ -529,7 +529,7 @@ impl CipherMode {
                 Self::Cfb { .. } => encrypted.try_into().unwrap_or(register),
                 _ => stream,
             };
-            result.extend(other);
+            result.extend(output);
         }
         result
     }

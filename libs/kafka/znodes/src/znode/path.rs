@@ -36,7 +36,8 @@ pub const CLIENTS: &str = "/config/clients";
 pub const IPS: &str = "/config/ips";
 /// The parent of the topics that are being deleted.
 pub const PENDING_DELETIONS: &str = "/admin/delete_topics";
-/// Ends the name of a request there that is not carried out. Kafka allows no colon in the name of a topic.
+/// The suffix that is appended to a request in [`PENDING_DELETIONS`] to keep it from being carried out. It can't be
+/// confused with a topic's name, because Kafka allows no colon there.
 const IGNORED_SUFFIX: &str = ":ignored";
 /// A reassignment that an old tool has requested. Kafka deletes it when all of it is done.
 pub const REASSIGNMENTS: &str = "/admin/reassign_partitions";
@@ -312,7 +313,7 @@ impl<'p> ZnodeKind<'p> {
     /// Returns the kind of znode at `path`. Every path has one: those that are not Kafka's are [`ZnodeKind::Unknown`].
     pub fn of(path: &'p str) -> Self {
         let Some(path) = path.strip_prefix('/') else { return Self::Unknown };
-        // Kafka's longest path has six parts.
+        // The longest path that Kafka uses has six parts, so one that does not fit here is not classified by its parts.
         let mut parts = [""; 7];
         let mut count = 0;
         for part in path.split('/') {

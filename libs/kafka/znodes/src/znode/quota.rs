@@ -86,9 +86,9 @@ pub fn java_double(value: f64) -> String {
 
     let text = match exponent {
         0..=6 => {
-            let before = exponent.unsigned_abs() as usize + 1;
-            let padded = format!("{digits:0<before$}");
-            let (whole, fraction) = padded.split_at(before);
+            let whole_digits = exponent.unsigned_abs() as usize + 1;
+            let padded = format!("{digits:0<whole_digits$}");
+            let (whole, fraction) = padded.split_at(whole_digits);
             format!("{whole}.{}", or_zero(fraction))
         }
         -3..=-1 => {

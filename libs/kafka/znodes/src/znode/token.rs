@@ -61,7 +61,8 @@ impl TokenZnode {
         })
     }
 
-    /// Encodes it as version 1, the only one that Kafka before 3.3 reads; as version 3 if a user other than its owner requested it.
+    /// Encodes the token as version 1, which is the only one that Kafka before 3.3 reads. Version 3 is used only if the
+    /// requester is not the owner.
     pub fn encode(&self) -> Bytes {
         let renewers: Vec<String> = self.renewers.iter().map(|renewer| name::sanitise(renewer)).collect();
         let begin =

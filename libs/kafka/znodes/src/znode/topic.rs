@@ -39,7 +39,7 @@ fn replicas(json: &JsonObject, key: &str) -> Result<ReplicasByPartition, Malform
     lists
         .into_iter()
         .map(|(partition, ids)| {
-            // Another spelling of a number would be a duplicate of the same partition.
+            // Only the canonical spelling is accepted, because `1` and `01` would be two keys for the same partition.
             let id =
                 partition.parse().ok().filter(|id: &i32| *id >= 0 && id.to_string() == partition).ok_or_else(|| {
                     MalformedData::new(format!("in `{key}`: {partition:?} is not a partition number"))
@@ -118,21 +118,22 @@ pub(crate) fn encode<'a>(
     topic_id: Option<TopicId>,
     partitions: impl Iterator<Item = (PartitionId, AssignmentRef<'a>)> + Clone,
 ) -> Bytes {
-    let list = |map: ObjectWriter, partition: PartitionId, ids: &[NodeId]| {
+    let add_partition = |map: ObjectWriter, partition: PartitionId, ids: &[NodeId]| {
         map.ints(&partition.to_string(), ids.iter().map(|id| id.0))
     };
     // Only partitions with a reassignment are listed here.
     let reassigned = |ids: fn(&AssignmentRef<'a>) -> &'a [NodeId]| {
         let running = partitions.clone().filter(|(_, lists)| !ids(lists).is_empty());
-        running.fold(ObjectWriter::new(), |map, (partition, lists)| list(map, partition, ids(&lists)))
+        running.fold(ObjectWriter::new(), |map, (partition, lists)| add_partition(map, partition, ids(&lists)))
     };
     let json = ObjectWriter::new().int("version", 3);
     let json = match topic_id {
         Some(id) => json.string("topic_id", &id.to_string()),
         None => json,
     };
-    let replicas =
-        partitions.clone().fold(ObjectWriter::new(), |map, (partition, lists)| list(map, partition, lists.replicas));
+    let replicas = partitions
+        .clone()
+        .fold(ObjectWriter::new(), |map, (partition, lists)| add_partition(map, partition, lists.replicas));
     json.object("partitions", replicas)
         .object("adding_replicas", reassigned(|lists| lists.adding))
         .object("removing_replicas", reassigned(|lists| lists.removing))

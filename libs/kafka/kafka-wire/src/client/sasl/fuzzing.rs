@@ -1,4 +1,4 @@
-//! The controller's own logins, at a broker whose messages are known in advance.
+//! Fuzzing entry points for the controller's own logins, against a broker whose messages are scripted.
 
 use kafka_common::ScramHash;
 use metadata_core::id::NodeId;

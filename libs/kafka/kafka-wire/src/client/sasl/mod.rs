@@ -108,17 +108,18 @@ pub(super) async fn authenticate(
     host: &str,
     own: NodeId,
 ) -> Result<(), ChannelError> {
-    let mut talk = SaslExchange { link, own };
-    let (lifetime, how) = match login {
+    let mut exchange = SaslExchange { link, own };
+    let (lifetime, method) = match login {
         SaslLogin::Password(credentials) => {
-            let lifetime = talk.log_in_with_password(credentials).await;
+            let lifetime = exchange.log_in_with_password(credentials).await;
             (lifetime, format!("{} as user {:?}", credentials.mechanism, credentials.user))
         }
-        SaslLogin::Kerberos(initiator) => (talk.log_in_with_kerberos(initiator, host).await, GSSAPI.to_owned()),
-        SaslLogin::OAuth(tokens) => (talk.log_in_with_oauth(tokens).await, OAUTHBEARER.to_owned()),
+        SaslLogin::Kerberos(initiator) => (exchange.log_in_with_kerberos(initiator, host).await, GSSAPI.to_owned()),
+        SaslLogin::OAuth(tokens) => (exchange.log_in_with_oauth(tokens).await, OAUTHBEARER.to_owned()),
     };
-    let lifetime = lifetime.map_err(|trouble| trouble.with_context(&format!("SASL {how}")))?;
-    // A little earlier, as in Kafka's clients, so that requests in flight are still answered.
+    let lifetime = lifetime.map_err(|trouble| trouble.with_context(&format!("SASL {method}")))?;
+    // As in Kafka's clients, the session counts as expired at 85% of its lifetime, so that requests in flight are still
+    // answered.
     link.session_expires_at = lifetime.map(|lifetime| Instant::now() + lifetime * 17 / 20);
     Ok(())
 }
@@ -136,10 +137,10 @@ impl SaslExchange<'_> {
         match ResponseError::try_from_code(answer.error_code) {
             None => Ok(()),
             Some(ResponseError::UnsupportedSaslMechanism) => {
-                let theirs: Vec<&str> = answer.mechanisms.iter().map(|mechanism| &mechanism[..]).collect();
-                let theirs = excerpt(&theirs.join(", "));
+                let offered: Vec<&str> = answer.mechanisms.iter().map(|mechanism| &mechanism[..]).collect();
+                let offered = excerpt(&offered.join(", "));
                 Err(ChannelError::Refused(format!(
-                    "the broker's listener does not support this mechanism, only {theirs}"
+                    "the broker's listener does not support this mechanism, only {offered}"
                 )))
             }
             Some(error) => Err(ChannelError::Refused(format!("the broker refuses the handshake: {error:?}"))),
@@ -151,8 +152,9 @@ impl SaslExchange<'_> {
         let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
         let answer = self.link.ask(&request, AUTHENTICATE_VERSION, self.own).await?;
         if let Some(error) = ResponseError::try_from_code(answer.error_code) {
-            let said = answer.error_message.as_deref().map(|said| format!(", {}", excerpt(said))).unwrap_or_default();
-            return Err(ChannelError::Refused(format!("the broker refuses the credentials: {error:?}{said}")));
+            let message =
+                answer.error_message.as_deref().map(|message| format!(", {}", excerpt(message))).unwrap_or_default();
+            return Err(ChannelError::Refused(format!("the broker refuses the credentials: {error:?}{message}")));
         }
         let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|millis| *millis > 0);
         Ok((answer.auth_bytes, lifetime.map(Duration::from_millis)))
@@ -168,20 +170,20 @@ impl SaslExchange<'_> {
         }
     }
 
-    /// RFC 4752, with a proof of the broker's identity.
+    /// Logs in as in RFC 4752, with mutual authentication: the broker must prove its identity too.
     async fn log_in_with_kerberos(
         &mut self,
         initiator: &LoginInitiator,
         host: &str,
     ) -> Result<Option<Duration>, ChannelError> {
         self.negotiate_mechanism(GSSAPI).await?;
-        let (ticket, begun) = initiator.begin(host).await?;
+        let (ticket, pending_login) = initiator.begin(host).await?;
         let (reply, _) = self.send_message(ticket).await.inspect_err(|trouble| {
             if matches!(trouble, ChannelError::Refused(_)) {
                 initiator.forget(host);
             }
         })?;
-        let context = begun.check_reply(&reply).map_err(ChannelError::refused)?;
+        let context = pending_login.check_reply(&reply).map_err(ChannelError::refused)?;
         let (offer, _) = self.send_message(Vec::new()).await?;
         let choice = context.choose(&offer).map_err(ChannelError::refused)?;
         let (_, lifetime) = self.send_message(choice).await?;
@@ -221,7 +223,8 @@ impl SaslExchange<'_> {
         let scram = ScramClient { hash, user: user.to_owned(), nonce: STANDARD.encode(nonce) };
         let (challenge, _) = self.send_message(scram.first()).await?;
         let password = password.clone();
-        // It may take as long as the broker wants, and must not delay requests to other brokers.
+        // The broker chooses the number of iterations, so this can be slow. It must not delay requests to other
+        // brokers.
         let proving = tokio::task::spawn_blocking(move || scram.prove(&challenge, password.expose()));
         let proof = proving.await.map_err(|error| error.to_string())?.map_err(ChannelError::refused)?;
         let (answer, lifetime) = self.send_message(proof.message.clone()).await?;

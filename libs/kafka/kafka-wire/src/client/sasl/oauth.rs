@@ -85,7 +85,7 @@ pub(super) fn token_in(text: &str) -> Option<Secret> {
     Some(Secret::new(text))
 }
 
-/// What a JSON Web Token claims. Its signature is not checked, so no right may depend on this alone.
+/// The claims of a JSON Web Token. The signature is not checked, so never grant access because of these claims alone.
 pub(super) fn unverified_claims(token: &str) -> Option<serde_json::Value> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
 }

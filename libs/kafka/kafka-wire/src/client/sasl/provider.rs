@@ -58,13 +58,14 @@ pub(super) struct ProviderClient {
     url: Uri,
     endpoint: ListenerEndpoint,
     security: ChannelSecurity,
-    /// The last token. The lock is held during a request, so that one serves all brokers.
+    /// The cached token. The lock is held during a request, so that concurrent logins at all brokers share one request.
     last: Mutex<Option<GrantedToken>>,
 }
 
 #[derive(Debug)]
 struct GrantedToken {
     token: Secret,
+    /// From this time on, a new token is requested. The old one is still usable until `expires_at`.
     replaced_at: SystemTime,
     expires_at: SystemTime,
 }
@@ -122,7 +123,7 @@ impl ProviderClient {
         };
         match granted {
             Ok(granted) => Ok(last.insert(granted).token.clone()),
-            // Brokers accept the last token while its provider is down.
+            // If the provider is down, keep using the cached token, because brokers accept it until it expires.
             Err(ChannelError::Transient(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
                 Ok(last.token.clone())
             }
@@ -134,7 +135,8 @@ impl ProviderClient {
         *self.last.lock().await = None;
     }
 
-    /// Redirects are not followed, because they would receive the client secret.
+    /// Sends the HTTP request for a token. Redirects are not followed, because their target would get the client
+    /// secret.
     async fn ask(&self) -> Result<(StatusCode, Bytes), Box<dyn std::error::Error + Send + Sync>> {
         let TokenProvider { client_id, client_secret, scope, .. } = &self.provider;
         let form = form_urlencoded::Serializer::new(String::new())
@@ -178,10 +180,11 @@ fn parse_token_response(status: StatusCode, body: &[u8], now: SystemTime) -> Res
     let token = answer["access_token"].as_str().and_then(token_in);
     let token =
         token.ok_or_else(|| ChannelError::Refused("its answer has no access_token: check the URL".to_owned()))?;
-    let claimed = || {
+    let seconds_from_claims = || {
         unverified_claims(token.expose())?["exp"].as_u64()?.checked_sub(now.duration_since(UNIX_EPOCH).ok()?.as_secs())
     };
-    let seconds = answer["expires_in"].as_u64().or_else(claimed).unwrap_or_default().min(LIFETIME_SECONDS_MAX);
+    let seconds =
+        answer["expires_in"].as_u64().or_else(seconds_from_claims).unwrap_or_default().min(LIFETIME_SECONDS_MAX);
     let lifetime = Duration::from_secs(seconds);
     Ok(GrantedToken { token, replaced_at: now + lifetime * 4 / 5, expires_at: now + lifetime })
 }

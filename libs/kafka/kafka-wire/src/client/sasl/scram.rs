@@ -10,7 +10,7 @@ use kafka_common::ScramHash;
 
 use crate::error::ChannelError;
 
-/// The least that Kafka's clients accept (`ScramMechanism`).
+/// The fewest iterations that Kafka's clients accept (`ScramMechanism`).
 const ITERATIONS_MIN: u32 = 4_096;
 
 /// The most iterations that are accepted (inclusive). Kafka's servers offer at most 16,384, and more than this would
@@ -36,6 +36,7 @@ pub(super) struct ScramProof {
     pub(super) message: Vec<u8>,
     hash: ScramHash,
     server_key: Vec<u8>,
+    /// The messages exchanged so far, which both sides sign: `AuthMessage` in RFC 5802.
     exchanged: String,
 }
 
@@ -82,12 +83,12 @@ impl ScramClient {
 
         let salted = self.hash.salted(password, &salt, iterations);
         let client_key = self.hash.sign(&salted, b"Client Key");
-        let last = format!("c={HEADER_ENCODED},r={nonce}");
-        let exchanged = format!("{},{challenge},{last}", self.first_bare());
+        let without_proof = format!("c={HEADER_ENCODED},r={nonce}");
+        let exchanged = format!("{},{challenge},{without_proof}", self.first_bare());
         let signature = self.hash.sign(&self.hash.digest(&client_key), exchanged.as_bytes());
         let proof: Vec<u8> = client_key.iter().zip(&signature).map(|(key, mask)| key ^ mask).collect();
         Ok(ScramProof {
-            message: format!("{last},p={}", STANDARD.encode(proof)).into_bytes(),
+            message: format!("{without_proof},p={}", STANDARD.encode(proof)).into_bytes(),
             hash: self.hash,
             server_key: self.hash.sign(&salted, b"Server Key"),
             exchanged,

@@ -1,8 +1,9 @@
 //! Asks a broker whose OAuth token a client has shown.
 //!
-//! A controller validates no token itself: only the brokers know which keys, claims and plugins count. But a login may
-//! name the user that it is for, and a broker accepts it only if that is the user of the token; otherwise it names that
-//! user in its refusal (`OAuthBearerSaslServer`). So the client's login is repeated with the most likely name.
+//! A controller validates no token itself, because only the brokers know which keys, claims and plugins apply. But a
+//! login may include an authorization id, and a broker accepts it only if that id is the token's principal. Otherwise
+//! its error message names the real principal (`OAuthBearerSaslServer`). So we repeat the client's login with our best
+//! guess as the authorization id, and learn the principal either way.
 
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use metadata_core::id::NodeId;
@@ -13,7 +14,7 @@ use crate::client::link::BrokerLink;
 use crate::error::ChannelError;
 use crate::network::ConnectionStream;
 
-/// The name to try if the token has no subject that a login can name.
+/// The authorization id to send if the token has no subject that is valid as one.
 const NO_GUESS: &str = "unknown-to-the-controller";
 
 /// The user of the token in a client's `message`, according to the broker at the other end of a new connection.
@@ -28,28 +29,29 @@ pub(crate) async fn ask_token_owner(
     Ok(owner(&guess, &link.ask(&request, AUTHENTICATE_VERSION, NodeId::NONE).await?))
 }
 
-/// The most likely user, and the message with that user in its header.
+/// Guesses the token's user from its `sub` claim. Returns the guess, and the message with it as the authorization id.
 fn with_guess(message: &[u8]) -> Option<(String, String)> {
     let (_, fields) = str::from_utf8(message).ok()?.split_once(",\x01")?;
     let token = fields.split('\x01').next()?.strip_prefix("auth=")?.rsplit(' ').next()?;
     let claims = unverified_claims(token).unwrap_or_default();
-    // An empty name would not be compared, and a separator would end it early.
+    // The broker would not check an empty id, and a separator would cut the id short.
     let is_plain =
         |name: &&str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic() && !b",=".contains(&byte));
     let guess = claims["sub"].as_str().filter(is_plain).unwrap_or(NO_GUESS);
     Some((guess.to_owned(), format!("n,a={guess},\x01{fields}")))
 }
 
+/// The token's user: `guess` if the broker accepted the login, or else the principal that its error message names.
 fn owner(guess: &str, answer: &SaslAuthenticateResponse) -> Option<String> {
     if answer.error_code == 0 {
         let is_confirmed = answer.auth_bytes.is_empty() && guess != NO_GUESS;
         return if is_confirmed { Some(guess.to_owned()) } else { None };
     }
     // The whole text must match, because other refusals quote what the client has sent.
-    let before = format!(
+    let prefix = format!(
         "Authentication failed: Client requested an authorization id ({guess}) that is different from the token's principal name ("
     );
-    Some(answer.error_message.as_deref()?.strip_prefix(&before)?.strip_suffix(')')?.to_owned())
+    Some(answer.error_message.as_deref()?.strip_prefix(&prefix)?.strip_suffix(')')?.to_owned())
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! Adds the controller to a Metadata response that a broker in KRaft mode has written.
 //!
-//! Brokers in ZooKeeper mode send clients to the controller, and those in KRaft mode don't list it. If it relayed such a
-//! list, it would tell its own client that it does not exist. librdkafka then drops the connection, and fails the request
-//! that it came for with `_DESTROY_BROKER`.
+//! Brokers in ZooKeeper mode send clients to the controller, but brokers in KRaft mode don't list it. If the controller
+//! relayed their list unchanged, it would tell its own client that it does not exist. librdkafka then drops the
+//! connection, and fails the pending request with `_DESTROY_BROKER`.
 //!
-//! librdkafka also begins each connection with a request for the list of brokers. If that ended the connection of a client whose
-//! requests can't be relayed, it could not even create a topic. So the controller answers that request itself.
+//! librdkafka also begins each connection by asking for the list of brokers. For a client whose requests can't be
+//! relayed, that would end the connection, so it could not even create a topic. So the controller answers that request
+//! itself.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
@@ -15,20 +16,23 @@ use metadata_core::codec::{SliceReader, put_uvarint};
 
 use crate::guard::{CheckedBytes, decode_request};
 
-/// The first version of each: the id of the controller, that of the cluster, the throttle time, and compact encodings.
+/// The versions of the Metadata response that added the controller id, the cluster id, the throttle time, and the
+/// flexible encoding.
 const CONTROLLER_SINCE: i16 = 1;
 const CLUSTER_ID_SINCE: i16 = 2;
 const THROTTLE_SINCE: i16 = 3;
 const FLEXIBLE_SINCE: i16 = 9;
 
-/// The last version that `kafka_protocol` has, and the last that is known to begin in the same way: 13 only adds an error
-/// code at the end (KIP-1102).
+/// The newest version that `kafka_protocol` can decode.
 const DECODED_MAX: i16 = 12;
+/// The newest version that is known to begin like [`DECODED_MAX`]: 13 only adds an error code at the end (KIP-1102).
 const KNOWN_MAX: i16 = 13;
 
-/// `start` is the beginning of a response, from its correlation id on; the topics that follow may be too large to be
-/// decoded. Returns it with `own` as one of the brokers, and as the controller; `None` if it ends too early, or has an
-/// unknown version. A broker in KRaft mode may list `own` already, but names any node as the controller.
+/// Rewrites the beginning of a Metadata response, so that it lists `own` as a broker and names it as the controller. A
+/// broker in KRaft mode may list `own` already, but names an arbitrary node as the controller.
+///
+/// `start` begins at the correlation id, and need not include the topics, which may be too large to decode. Returns
+/// `None` if it ends too early, or the version is unknown.
 pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataResponseBroker) -> Option<Bytes> {
     if version > KNOWN_MAX {
         return None;
@@ -37,9 +41,9 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     let is_flexible = version >= FLEXIBLE_SINCE;
 
     let mut rest = start.clone();
-    // The correlation id, no tagged fields, and the throttle time.
+    // Before the brokers come the correlation id, an empty list of tagged fields, and the throttle time.
     let throttle_bytes = if version >= THROTTLE_SINCE { 4 } else { 0 };
-    let before = take(&mut rest, 4 + usize::from(is_flexible) + throttle_bytes)?;
+    let prefix = take(&mut rest, 4 + usize::from(is_flexible) + throttle_bytes)?;
     let count = if is_flexible { varint(&mut rest)?.checked_sub(1)? } else { rest.try_get_u32().ok()? };
     let mut brokers = Vec::new();
     for _ in 0..count {
@@ -48,7 +52,8 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     brokers.retain(|broker| broker.node_id != own.node_id);
 
     let count = u32::try_from(brokers.len()).ok()?;
-    let mut changed = before.to_vec();
+    let mut changed = prefix.to_vec();
+    // The new list has one more entry, and a compact array's length is encoded plus one.
     if is_flexible {
         put_uvarint(&mut changed, count + 2)
     } else {
@@ -59,6 +64,7 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     }
     own.encode(&mut changed, version).ok()?;
 
+    // Copy the cluster id.
     if version >= CLUSTER_ID_SINCE {
         let mut after = rest.clone();
         let length = match is_flexible {
@@ -68,6 +74,7 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
         let with_length = rest.len() - after.len() + length;
         changed.put(take(&mut rest, with_length)?);
     }
+    // Replace the controller id.
     if version >= CONTROLLER_SINCE {
         take(&mut rest, 4)?;
         changed.put_i32(own.node_id.0);
@@ -76,7 +83,7 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     Some(changed.into())
 }
 
-/// The header, if `frame` asks for Metadata without any topic and without the client's rights.
+/// Returns the header if `frame` is a Metadata request for the brokers alone: no topics, and no authorized operations.
 pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
     // In version 0 an empty list means all topics.
     let version = super::metadata_version(frame).filter(|version| (1..=KNOWN_MAX).contains(version))?.min(DECODED_MAX);
@@ -89,7 +96,7 @@ pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
     Some(header)
 }
 
-/// The response with its header.
+/// Encodes a Metadata response with its header.
 pub(super) fn encode_response(request: &RequestHeader, response: &MetadataResponse) -> Option<BytesMut> {
     let version = request.request_api_version.min(DECODED_MAX);
     let mut bytes = BytesMut::new();
@@ -97,7 +104,8 @@ pub(super) fn encode_response(request: &RequestHeader, response: &MetadataRespon
     header.encode(&mut bytes, MetadataResponse::header_version(version)).ok()?;
     response.encode(&mut bytes, version).ok()?;
     if request.request_api_version > DECODED_MAX {
-        // The error code comes before the count of tagged fields, and both are zero.
+        // Version 13 inserts an error code before the final count of tagged fields. Both are zero, so appending two
+        // zero bytes gives the same result.
         bytes.put_i16(0);
     }
     Some(bytes)

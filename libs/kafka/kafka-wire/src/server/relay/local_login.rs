@@ -20,10 +20,11 @@ use crate::error::ConnectionError;
 use crate::server::connection::RequestExchange;
 use crate::server::{Request, RequestCaller, Response};
 
-/// Answers the requests that are meant for a controller. Any other request ends the connection, and the client asks a broker. In
-/// particular, no client can read the metadata log here. The supported requests are those of a broker all the same,
-/// because Kafka's clients give up for good if the first server that they reach does not have what they need.
-/// `versions` has them if a broker was asked before the login.
+/// Answers the requests that are meant for a controller. Any other request ends the connection, so that the client
+/// retries at a broker. In particular, no client can read the metadata log here.
+///
+/// ApiVersions still lists all requests of a broker, because Kafka's clients give up for good if the first server that
+/// they reach lacks one that they need. `versions` is the broker's list, if it was fetched before the login.
 pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: RequestExchange<'_, S>,
     mut caller: RequestCaller,
@@ -47,7 +48,8 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
             Request::ApiVersions(_) => {
                 let theirs = match &versions {
                     Some(theirs) => theirs.clone(),
-                    // The last live broker may be asking while it shuts down.
+                    // Answer even if no broker is reachable: the caller may be the last live broker, which is shutting
+                    // down.
                     None => relay_targets.fetch_api_versions().await.unwrap_or_else(|_| assumed_versions()),
                 };
                 exchange.answer(&pending.response_context, &Response::ApiVersions(merge_api_versions(theirs))).await?;
@@ -69,7 +71,7 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
     Ok(())
 }
 
-/// Whether `frame` asks for nothing but this node's settings. A client whose requests are not relayed gets the controller's own.
+/// Whether `frame` asks only for this node's settings. If it can't be relayed, the controller answers it itself.
 pub(super) fn asks_for_own_settings(frame: &Bytes, relay_targets: &dyn RelayTargets) -> bool {
     if RequestScope::of_frame(frame) != RequestScope::Settings {
         return false;
@@ -78,7 +80,7 @@ pub(super) fn asks_for_own_settings(frame: &Bytes, relay_targets: &dyn RelayTarg
     is_only_about(&request, relay_targets.own_id())
 }
 
-/// The response to a request for a broker, if it is one that needs neither a right nor a broker.
+/// The response to a request for a broker, if it needs no authorization and the controller can answer it alone.
 pub(super) async fn answer_without_broker(frame: &Bytes, relay_targets: &dyn RelayTargets) -> Option<BytesMut> {
     match super::listing::read_request_for_brokers(frame) {
         Some(header) => super::listing::encode_response(&header, &relay_targets.list_brokers().await?),
@@ -94,10 +96,11 @@ pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
         version: i16,
         correlation_id: &[u8],
     ) -> Option<BytesMut> {
-        // Kafka 4's later version of ListTransactions differs only in the request.
+        // Kafka 4 has a newer version of ListTransactions, but its response is the same as in the newest one we know.
         let version = version.clamp(R::VERSIONS.min, R::VERSIONS.max);
         let mut answer = BytesMut::from(correlation_id);
         if R::header_version(version) > 0 {
+            // No tagged fields in the header.
             answer.put_u8(0);
         }
         list.encode(&mut answer, version).ok().map(|()| answer)

@@ -59,8 +59,9 @@ pub(super) enum LoginProgress {
     Authenticating(ClientIdentity, u8),
     /// It is authenticated.
     Authenticated(ClientIdentity, SessionEnd),
-    /// At most the broker knows the user. This is final: after a step that failed or could not be followed, the broker
-    /// may be at another step than it seems here, and its next response could be mistaken for its consent.
+    /// We can't tell who the user is; only the broker may know. This state is final, because after a step that failed
+    /// or that we could not follow, the broker may be at a different step than we think. Its next response could then
+    /// be mistaken for a successful login.
     Unknown,
 }
 
@@ -90,7 +91,8 @@ impl LoginProgress {
         };
 
         let is_bearer = matches!(&self, Self::MechanismAgreed(mechanism) if mechanism == OAUTHBEARER);
-        let trying = match self {
+        // The identity that the client claims, and how many successful responses it needs, including this one.
+        let attempt = match self {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
             Self::MechanismAgreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
                 let owner = ask_token_owner(relay_targets.connect().await?.stream, message).await;
@@ -101,16 +103,16 @@ impl LoginProgress {
                     .map(|user| (ClientIdentity::User(user), 1))
             }
             Self::MechanismAgreed(mechanism) => claimed_identity(&mechanism, message),
-            Self::Authenticating(identity, answers) => Some((identity, answers)),
+            Self::Authenticating(identity, responses_left) => Some((identity, responses_left)),
             _ => None,
         };
 
-        match trying {
+        match attempt {
             Some((identity, 0 | 1)) => {
                 let has_expiry = is_bearer || matches!(identity, ClientIdentity::Token(..));
                 Ok(Self::Authenticated(identity, SessionEnd::of(&answer, version, has_expiry)))
             }
-            Some((identity, answers)) => Ok(Self::Authenticating(identity, answers - 1)),
+            Some((identity, responses_left)) => Ok(Self::Authenticating(identity, responses_left - 1)),
             None => Ok(Self::Unknown),
         }
     }
@@ -131,8 +133,9 @@ impl LoginProgress {
 
     /// Puts the client's identity into `caller`, and returns whether it is known.
     ///
-    /// A token that a broker has just created may not be in the log yet, so its owner is looked up again with each request.
-    /// Once found, the owner stays, because a broker too keeps a session to its end when the token is removed.
+    /// A delegation token that a broker has just created may not be in the log yet, so the lookup of its owner is
+    /// repeated with each request. Once found, the owner is kept, because brokers also let a session continue after its
+    /// token is removed.
     pub(super) fn identify(&mut self, caller: &mut RequestCaller, relay_targets: &dyn RelayTargets) -> bool {
         match self {
             Self::Authenticated(ClientIdentity::User(name), _) => {
@@ -151,7 +154,7 @@ impl LoginProgress {
         }
     }
 
-    /// Notes a frame that goes to the broker although it can't be read here.
+    /// Notes a frame that is relayed without being decoded. If it may be part of a login, we lose track of that login.
     pub(super) fn note_unread_frame(&mut self, frame: &[u8]) {
         let is_sasl = [SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY]
             .iter()
@@ -161,7 +164,7 @@ impl LoginProgress {
         }
     }
 
-    /// When the client's session ends. A client that has not logged in has none that could end.
+    /// When the client's session ends. It is `Never` for a client that has not logged in.
     pub(super) fn session_end(&self) -> SessionEnd {
         if let Self::Authenticated(_, end) = self { *end } else { SessionEnd::Never }
     }
@@ -191,7 +194,8 @@ fn claimed_identity(mechanism: &str, message: &[u8]) -> Option<(ClientIdentity, 
     match marks[..] {
         [] | ["tokenauth=false"] => Some((ClientIdentity::User(name), 2)),
         ["tokenauth=true"] => Some((ClientIdentity::Token(name, None), 2)),
-        // If the broker read it differently, a user would be taken for a token's owner, or the reverse.
+        // The extension is ambiguous. If the broker read it differently than we do, we would take a user for a token's
+        // owner, or the reverse.
         _ => None,
     }
 }

@@ -1,7 +1,10 @@
-//! DescribeConfigs for the controller's own id. Programs such as ksqlDB ask the first node in the list, or the controller, for a
-//! setting of the brokers. So a broker is asked for its own settings, and the client gets them under the id that it has named.
-//! A request for the controller's loggers goes the same way, so that the broker checks the right. But its list is dropped, because
-//! a controller has none of Kafka's loggers.
+//! DescribeConfigs for the controller's own id.
+//!
+//! Programs such as ksqlDB ask the first node in the list, or the controller, for a broker setting. So we ask a broker
+//! for its own settings, and return them under the id that the client named.
+//!
+//! A request for the controller's loggers is redirected in the same way, so that the broker checks the authorization.
+//! But the loggers are removed from the response, because a controller has none of Kafka's.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -41,8 +44,8 @@ pub(super) struct RedirectedRequest {
 }
 
 impl RedirectedRequest {
-    /// `None` unless `frame` asks for the settings of `own`. One that names the broker too is left alone, because the two
-    /// results could not be told apart.
+    /// Returns `None` unless `frame` asks for the settings of `own`. A request that also names the broker is not
+    /// redirected, because the two results could not be told apart.
     pub(super) fn of(frame: &Bytes, own: NodeId, broker: NodeId) -> Option<Self> {
         let (context, Request::DescribeConfigs(mut request)) = Request::read(frame.clone()).ok()? else { return None };
         let names = |id| request.resources.iter().any(|resource| names_node(resource, id));

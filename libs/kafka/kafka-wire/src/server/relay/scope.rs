@@ -3,7 +3,8 @@
 
 use kafka_protocol::messages::ApiKey;
 
-/// No request has this many versions. A login in the oldest protocol has no header, but may begin with a request's key.
+/// No request has a version this high. The check is needed because a raw SASL token, as sent in the oldest protocol,
+/// has no header, but may happen to begin with a valid API key.
 const VERSIONS_MAX: u16 = 32;
 
 /// What a request is about.
@@ -11,22 +12,25 @@ const VERSIONS_MAX: u16 = 32;
 pub(super) enum RequestScope {
     /// The cluster, so any broker can answer.
     Cluster,
-    /// Partitions, groups or transactions that it names. A broker that does not have them says so, as the controller would.
+    /// The partitions, groups or transactions that the request names. A broker that does not have them answers with an
+    /// error, just as the controller would.
     Named,
-    /// A list of what this node has, which is empty.
+    /// A list of this node's groups, transactions or replicas. For a controller it is empty.
     NodeInventory,
     /// Settings, which may be those of this node.
     Settings,
-    /// A change of this node's replicas. It has none, and a broker would change its own.
+    /// A change to this node's replicas. It must not be relayed, because the broker would change its own replicas.
     NodeReplicas,
 }
 
 impl RequestScope {
     /// The scope of the request in this frame. The requests that Kafka 4 has added are about the cluster, or about named groups.
     pub(super) fn of_frame(frame: &[u8]) -> Self {
-        let Some([k0, k1, v0, v1]) = frame.first_chunk().copied() else { return Self::Cluster };
-        match ApiKey::try_from(i16::from_be_bytes([k0, k1])) {
-            Ok(key) if u16::from_be_bytes([v0, v1]) < VERSIONS_MAX => Self::of(key),
+        let Some([key_high, key_low, version_high, version_low]) = frame.first_chunk().copied() else {
+            return Self::Cluster;
+        };
+        match ApiKey::try_from(i16::from_be_bytes([key_high, key_low])) {
+            Ok(key) if u16::from_be_bytes([version_high, version_low]) < VERSIONS_MAX => Self::of(key),
             _ => Self::Cluster,
         }
     }
