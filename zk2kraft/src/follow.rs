@@ -60,18 +60,19 @@ pub async fn follow(
             biased;
             () = interrupt.wait_until_requested() => return Ok(FollowEnd::Interrupted),
             end = &mut end => return end.map(FollowEnd::Ended),
-            // If it closes, the end reports why.
+            // If the channel closes, the branch for `end` reports why.
             changed = status.changed(), if !closed => closed = changed.is_err(),
             _ = ticks.tick() => narrator.show_walk_progress(controller.znodes_read(), || controller.znodes_expected()),
         }
-        let now = status.borrow_and_update();
-        for line in narrator.narrate(&now) {
+        let current = status.borrow_and_update();
+        for line in narrator.narrate(&current) {
             shell.note(line);
         }
-        if until == FollowGoal::DualWrite && now.decision == Some(DriverDecision::Finalized) {
+        if until == FollowGoal::DualWrite && current.decision == Some(DriverDecision::Finalized) {
             return Ok(FollowEnd::Finalized);
         }
-        if until == FollowGoal::DualWrite && now.state == DriverState::DualWrite && now.lag_records() == Some(0) {
+        if until == FollowGoal::DualWrite && current.state == DriverState::DualWrite && current.lag_records() == Some(0)
+        {
             return Ok(FollowEnd::Reached);
         }
     }
@@ -169,7 +170,8 @@ impl<'a> StatusNarrator<'a> {
             // The number of partitions is not known yet.
             Some(DriverState::WaitForBrokers) if self.reason.is_none() => ("scan", 0),
             Some(DriverState::SyncKRaftToZk) => ("sync", expected()),
-            // A state that waits for something reads ZooKeeper again and again.
+            // Show no progress in the other states, because one that waits for something reads ZooKeeper again and
+            // again.
             _ => {
                 self.walking = None;
                 self.read_before = None;
@@ -185,7 +187,7 @@ impl<'a> StatusNarrator<'a> {
     }
 }
 
-/// What was copied and synced, for people.
+/// Lines for the operator about what was copied and synced.
 pub fn manifest(status: &StatusReport) -> Vec<String> {
     let mut lines: Vec<String> = status.copy.iter().flat_map(describe_copy).collect();
     if let Some(sync) = &status.sync {

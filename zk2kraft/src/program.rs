@@ -54,7 +54,7 @@ struct GlobalFlags {
 
 /// The whole command line of the program `name`.
 pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
-    // The flags come first, because their doc comment must not replace the program's description.
+    // The description is set after the flags are added, because their doc comment would otherwise replace it.
     GlobalFlags::augment_args(V::with_help(V::augment_subcommands(Command::new(name))))
         .bin_name(name)
         .about(V::ABOUT)
@@ -70,28 +70,29 @@ pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
 pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
     let command = command_line::<V>(name);
     let parsed = command.clone().try_get_matches().and_then(|matches| read::<V>(&matches));
-    let (verb, typed, shared) = match parsed {
+    let (verb, verb_name, flags) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => return report_parse_error(&error, &command).into(),
     };
-    start_logging(shared.verbose, shared.log_format);
-    let shell = Shell::new(&typed, shared.json);
+    start_logging(flags.verbose, flags.log_format);
+    let shell = Shell::new(&verb_name, flags.json);
     let result = verb.run(&shell);
     shell.finish(result).into()
 }
 
+/// Returns the verb, its name without its group, and the global flags.
 fn read<V: VerbSet>(matches: &ArgMatches) -> Result<(V, String, GlobalFlags), clap::Error> {
     let parent = match matches.subcommand() {
         Some((name, group)) if VERB_GROUPS.contains(&name) => group,
         _ => matches,
     };
-    let typed = parent.subcommand_name().unwrap_or_default().to_owned();
-    Ok((V::from_arg_matches(matches)?, typed, GlobalFlags::from_arg_matches(matches)?))
+    let verb_name = parent.subcommand_name().unwrap_or_default().to_owned();
+    Ok((V::from_arg_matches(matches)?, verb_name, GlobalFlags::from_arg_matches(matches)?))
 }
 
 /// Prints clap's message. Everything except help and version is wrong usage, for which `--json` prints its object, too.
 fn report_parse_error(error: &clap::Error, command: &Command) -> ExitStatus {
-    // The reader may be gone.
+    // A failure to print is ignored, because the pipe may be closed.
     drop(error.print());
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         return ExitStatus::Done;

@@ -13,13 +13,13 @@ pub(crate) struct AcceptArgs {
 }
 
 impl AcceptArgs {
-    /// `setup`, with these accepted for this command.
+    /// Adds the acceptances of this flag to those in `setup`, for this command only.
     pub(crate) fn add_to(&self, mut setup: MigrationSetup) -> MigrationSetup {
         setup.file.accept = self.with_file(Some(&setup.file));
         setup
     }
 
-    /// These, and what the file accepts.
+    /// The acceptances of this flag, together with those in the file.
     pub(crate) fn with_file(&self, file: Option<&MigrationFile>) -> AcceptedFindings {
         let mut accepted = file.map(|file| file.accept.clone()).unwrap_or_default();
         accepted.extend(self.accept.iter().cloned());

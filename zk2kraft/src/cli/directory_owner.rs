@@ -1,4 +1,5 @@
-//! Keeps root out of a controller's data directory. Its user can put a link in the place of any file there.
+//! Keeps root from working in a controller's data directory, because its owner could replace any file there with a
+//! link.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -7,8 +8,9 @@ use std::path::Path;
 use diagnostics::Failure;
 use nix::unistd::{Gid, Uid, User, geteuid, setgid, setgroups, setuid};
 
-/// The ids of the user and the group that decide what this path leads to, unless that is root. Without a link on the way
-/// it is the owner of the directory. The owner of the folder above a link may have made that link.
+/// The ids of the user who controls what this path leads to, and of that user's group; `None` if that is root. Usually
+/// it is the owner of the directory. If root owns that and the path contains a link, it is the nearest other owner of a
+/// folder above it, who may have made the link.
 fn find_owner(data_dir: &Path) -> Option<(Uid, Gid)> {
     let path = std::path::absolute(data_dir).ok()?;
     let mut candidates = Vec::from_iter(fs::metadata(&path).ok());

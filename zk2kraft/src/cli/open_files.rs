@@ -2,9 +2,9 @@
 
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
 
-/// Enough for a dozen listeners that are full, each connection with another one to a broker.
+/// Enough for a dozen listeners at their connection limit, even if each connection needs a second one to a broker.
 const WANTED: rlim_t = 100_000;
-/// With fewer, two full listeners leave none for the log and the control socket.
+/// Below this limit, two full listeners would leave no file descriptors for the log and the control socket.
 const WARN_BELOW: rlim_t = 8_192;
 
 /// Raises the soft limit as far as the hard one allows, and warns if that is not enough.

@@ -42,7 +42,8 @@ impl ZooKeeperArgs {
         if self.is_named() { self.open(shell).map(Some) } else { Ok(None) }
     }
 
-    /// The same, for a verb that needs one. Notes on the configuration go to stderr.
+    /// The ZooKeeper that the flags name, for a verb that can't do without one. Notes on the configuration go to
+    /// stderr.
     ///
     /// # Errors
     /// As [`ZooKeeperSource::open`].

@@ -33,8 +33,8 @@ impl<'a> MachinePorts<'a> {
         }
     }
 
-    /// Awaits a run that may change machines. If it ends with steps for the operator, they are shown, and their files
-    /// are written.
+    /// Awaits a run that may change machines. If it ends because the operator has steps to do, prints those steps, and
+    /// writes the files that they need.
     pub(crate) async fn attend<T>(&self, run: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         if self.setup.file.restarts_by_operator {
             OperatorTasks::remove_files(&self.setup.folder)?;
@@ -55,7 +55,7 @@ impl<'a> MachinePorts<'a> {
         Err(failure.field("tasks", tasks))
     }
 
-    /// Begins a run, which accepts what the setup does.
+    /// Begins a rollout, which accepts the findings that the setup accepts.
     pub(crate) fn begin(&self, mut options: RolloutOptions) -> Rollout<'_> {
         options.restarts.accepted.clone_from(&self.setup.file.accept);
         let brokers = &self.setup.file.brokers;

@@ -82,7 +82,8 @@ pub(crate) async fn run(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
     }
 }
 
-/// After the migration ZooKeeper may be gone, so the controllers' machines are asked first.
+/// Checks the cluster before the migration, or looks for what is left of ZooKeeper after it is finalized. The
+/// controllers' machines are asked first to tell which applies, because ZooKeeper may be gone after the migration.
 async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
     let mut request = CheckRequest {
         zookeeper: args.zookeeper.to_source(),
@@ -183,7 +184,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
     Ok(outcome.add_line(checked.summary).add_line(next))
 }
 
-/// `None` if the metadata can't be copied.
+/// Rehearses the migration in memory; `None` if the metadata can't be copied.
 async fn rehearse(examined: &CheckResults, shell: &Shell) -> Result<Option<RehearsalReport>, Failure> {
     if examined.cluster.facts.image.is_none() {
         return Ok(None);
@@ -212,7 +213,8 @@ fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
     lines.into_iter().fold(outcome, VerbOutcome::add_line)
 }
 
-/// `step` is the advice if something needs the `subject`, and `blind_spot` what no search can see.
+/// Describes the search for what still needs `subject`. `step` is the advice if something does, and `blind_spot` names
+/// what no search can see.
 fn describe_search(subject: &str, search: &HoldSearch, step: &str, blind_spot: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     if !search.holds.is_empty() {

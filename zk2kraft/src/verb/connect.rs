@@ -35,7 +35,7 @@ pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
     let stream = match open(&args.data_dir).await {
         Ok(stream) => stream,
         Err(failure) => {
-            // The verb at the other end reads it as an answer.
+            // Write the failure in the control protocol, so that the verb on the other machine reads it as the answer.
             let what = failure.to_string();
             output
                 .write_all(&control_protocol::write_failure_line(&failure)?)

@@ -17,10 +17,10 @@ use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::cli::raise_open_files_limit;
 use crate::follow::{FollowEnd, FollowGoal, follow, manifest};
 
-/// The field in a controller's last object that shows that it has handed over.
+/// The field in the final JSON object that shows that the controller has handed over.
 const HANDED_OVER: &str = "handed_over";
 
-/// The field in a controller's last object that shows that the migration was rolled back.
+/// The field in the final JSON object that shows that the migration was rolled back.
 const ROLLED_BACK: &str = "rolled_back";
 
 const ASKED_FOR_ROLLBACK: &str =
@@ -91,11 +91,11 @@ pub(crate) async fn run(
         let controller = Controller::run(attach_terminal(options, &interrupt, shell)).await?;
 
         let followed = run_until_stopped(&args, &config, &controller, &interrupt, shell).await;
-        let (last, stopped) = controller.stop_with_status().await;
-        let followed = followed.map_err(|failure| with_status(failure, &last))?;
+        let (last_status, stopped) = controller.stop_with_status().await;
+        let followed = followed.map_err(|failure| with_status(failure, &last_status))?;
         stopped?;
         if followed != FollowEnd::Ended(ControllerEnd::TrialOver) || args.until.is_some() {
-            return build_final_outcome(&args, &config, followed, &last);
+            return build_final_outcome(&args, &config, followed, &last_status);
         }
         shell.print_line("the trial is over, and the brokers have their own controller again; waiting with a new log");
     }
@@ -125,8 +125,8 @@ async fn run_until_stopped(
             shell.print_line(line);
         }
     }
-    let over = matches!(first, FollowEnd::Interrupted | FollowEnd::Ended(_));
-    if over || args.until.is_some() {
+    let is_over = matches!(first, FollowEnd::Interrupted | FollowEnd::Ended(_));
+    if is_over || args.until.is_some() {
         return Ok(first);
     }
     if first == FollowEnd::Finalized {
@@ -174,7 +174,7 @@ fn build_final_outcome(
     Ok(outcome.fields(fields(last)))
 }
 
-/// A trial gives the role back only while controllers run.
+/// The warning for a controller that is stopped during a takeover, because only running controllers give the role back.
 const TAKEOVER_UNFINISHED: &str = "warning: a takeover or a trial is under way, and stopping does not give the controller \
     role back. Without a majority of these controllers the brokers may have no controller: start them again, and they \
     finish it; then `zk2kraft rollback` gives the role back at once";

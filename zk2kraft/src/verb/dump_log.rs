@@ -21,12 +21,13 @@ pub struct DumpLogArgs {
 }
 
 pub(crate) async fn run(args: DumpLogArgs, shell: &Shell) -> VerbResult {
-    // Checked first, so that a batch that is being written meanwhile doesn't look like damage.
+    // If a controller is running, an incomplete last batch is not damage. That is checked before the log is read,
+    // because the controller may stop in between.
     let held = is_held(&args.path).await;
     let dumping = move || {
         let mut out = BufWriter::new(io::stdout().lock());
         let dumped = dump_log(&args.path, args.show_secrets, held, &mut out);
-        // The reader may be gone, which is not a reason to fail.
+        // A failure to flush is ignored, because the pipe may be closed.
         drop(out.flush());
         dumped
     };

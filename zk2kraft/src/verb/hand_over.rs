@@ -52,7 +52,8 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
     }
 }
 
-/// The file of one of our controllers names it, and a client's does not.
+/// The inter-broker listener that the file names. The file of one of our controllers names one, but a client's does
+/// not.
 fn read_inter_broker_listener(file: &Path) -> Option<String> {
     Properties::read(file).ok()?.get(INTER_BROKER_LISTENER).map(str::to_uppercase)
 }

@@ -75,7 +75,7 @@ pub(super) const DOCUMENTS: &str = "Pages such as docs/tutorial.md are in /usr/s
 /// The words that name each verb, and its example, in order.
 pub(super) fn examples() -> impl Iterator<Item = (Vec<&'static str>, String)> {
     let with_words = |example: &'static str| {
-        let count = if VERB_GROUPS.iter().any(|home| example.starts_with(home)) { 2 } else { 1 };
+        let count = if VERB_GROUPS.iter().any(|group| example.starts_with(group)) { 2 } else { 1 };
         (example.split(' ').take(count).collect(), format!("zk2kraft {example}"))
     };
     EXAMPLES.iter().copied().map(with_words)
@@ -92,7 +92,7 @@ fn with_example(command: Command, words: &[&str], example: &str) -> Command {
     }
 }
 
-/// Unlike `Command::mut_subcommand`, it keeps the order of the verbs.
+/// Applies `change` to the verb `name`. Unlike `Command::mut_subcommand`, this keeps the order of the verbs.
 fn change_verb(command: Command, name: &str, change: impl Fn(Command) -> Command) -> Command {
     command.mut_subcommands(|verb| if verb.get_name() == name { change(verb) } else { verb })
 }

@@ -1,4 +1,4 @@
-//! `zk2kraft init`: writes the one file of a migration from what the cluster says of itself.
+//! `zk2kraft init`: asks the cluster how it is set up, and writes `zk2kraft.toml`.
 
 use std::collections::BTreeMap;
 
@@ -78,6 +78,7 @@ pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
         let mut is_confirmed = args.yes || has_pods;
         if let SetupOrigin::Controllers { orders } = origin {
             print_recovered_settings(file, orders, shell);
+            // Recovered lines that run a command or open a file must be confirmed, even for pods.
             if !orders.is_empty() {
                 is_confirmed = args.yes;
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use diagnostics::Failure;
 use terminal::{Shell, VerbOutcome, VerbResult};
 
-/// It ends by itself, in case `check` is killed.
+/// The verb ends by itself after this time, in case `check` is killed before it can stop it.
 const LISTENS_FOR: Duration = Duration::from_secs(300);
 
 #[derive(clap::Args)]

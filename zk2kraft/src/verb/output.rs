@@ -28,7 +28,7 @@ impl<'a> OutputTarget<'a> {
         Self::open(to, shell, PrivateFile::begin)
     }
 
-    /// The same, for a file that must not exist yet.
+    /// Like [`Self::begin`], for a file that must not exist yet.
     ///
     /// # Errors
     /// As [`Self::begin`], or the file exists.
@@ -39,9 +39,9 @@ impl<'a> OutputTarget<'a> {
     fn open(to: &'a Path, shell: &Shell, begin: fn(&Path) -> io::Result<PrivateFile>) -> Result<Self, Failure> {
         if to != Path::new(STDOUT) {
             let file = begin(to).map_err(|error| {
-                let is_odd = error.kind() == io::ErrorKind::InvalidInput;
+                let is_invalid_path = error.kind() == io::ErrorKind::InvalidInput;
                 let failure = Failure::unwritten(to)(error);
-                if is_odd { failure.next("`-` stands for standard output") } else { failure }
+                if is_invalid_path { failure.next("`-` stands for standard output") } else { failure }
             })?;
             return Ok(Self { named: to, file: Some(file) });
         }

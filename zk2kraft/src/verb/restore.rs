@@ -55,7 +55,7 @@ fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
     for SkippedZnode { path, why } in left {
         outcome = outcome.add_line(format!("  left as it is: {path}, {}", explain_skip_reason(*why)));
     }
-    // At the end, where they are seen after hundreds of lines.
+    // The warnings come last, so that they are not lost above hundreds of lines.
     for warning in warnings {
         outcome = outcome.add_line(format!("warning: {warning}"));
     }

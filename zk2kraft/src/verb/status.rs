@@ -25,7 +25,7 @@ pub struct StatusArgs {
     accept: AcceptArgs,
 }
 
-/// The pause between two screens. Each costs a login or two on every machine.
+/// The pause between two updates with `--follow`. Each costs a login or two on every machine.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The stages of the migration in `zk2kraft.toml`.

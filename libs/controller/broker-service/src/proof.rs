@@ -33,7 +33,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 pub struct BrokerEvidence {
     /// What it has accepted; `None` if it gets no requests.
     pub delivery: Option<DeliveryState>,
-    /// What else it needs a controller for; `None` for a broker with migration settings.
+    /// The requests that it has sent to this controller; `None` for a broker with migration settings.
     pub observed_requests: Option<ObservedRequests>,
     /// If one of its log directories has failed: the names of the partitions whose replicas are known to be offline.
     pub failed_directory: Option<PartitionNames>,
@@ -80,7 +80,7 @@ pub struct ObservedRequests {
     pub producer_ids: bool,
 }
 
-/// Something that a broker has not proved. Its text is half a sentence that follows "broker 1".
+/// Something that a broker has not proved. Its text continues a sentence that begins with "broker 1".
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MissingEvidence {
     /// It gets no requests, because it is fenced in the log.
@@ -91,7 +91,7 @@ pub enum MissingEvidence {
     Unreached(String),
     /// It has not answered the requests with the full state.
     FullState,
-    /// It refuses some of them.
+    /// It refuses parts of the full state, with these errors.
     Refuses(Vec<String>),
     /// It has not answered a request for this long.
     Unanswered(Duration),
@@ -101,7 +101,7 @@ pub enum MissingEvidence {
     ControllerNotReported,
     /// It has not asked for an ISR change.
     Isr,
-    /// It has not shown everything, and is not made to, because the operator has left it out.
+    /// Some evidence is missing, and the controller does not prompt it for any, because the operator has left it out.
     LeftOut,
     /// It has not asked for producer ids.
     ProducerIds,
@@ -163,25 +163,25 @@ impl BrokerEvidence {
             return vec![MissingEvidence::FullState];
         }
 
-        let mut lacks = Vec::new();
+        let mut gaps = Vec::new();
         if !delivery.refused.is_empty() {
-            lacks.push(MissingEvidence::Refuses(delivery.refused.clone()));
+            gaps.push(MissingEvidence::Refuses(delivery.refused.clone()));
         }
         let waits = delivery.unanswered.map(|request| now.saturating_duration_since(request.since));
         if let Some(waits) = waits
             && waits > ANSWERS_WITHIN
         {
-            lacks.push(MissingEvidence::Unanswered(waits));
+            gaps.push(MissingEvidence::Unanswered(waits));
         }
 
-        let Some(observed) = self.observed_requests else { return lacks };
+        let Some(observed) = self.observed_requests else { return gaps };
         let missing = observed.missing_evidence(own);
         if observed.is_left_out && !missing.is_empty() {
-            lacks.push(MissingEvidence::LeftOut);
+            gaps.push(MissingEvidence::LeftOut);
         } else {
-            lacks.extend(missing);
+            gaps.extend(missing);
         }
-        lacks
+        gaps
     }
 }
 

@@ -179,14 +179,17 @@ fn authorizer(properties: &Properties) -> Result<Option<AclAuthorizer>, ConfigEr
     }))
 }
 
-/// Brokers in KRaft mode log in at the controllers' own listener, as one of its users that is a super user.
+/// Reads the users that the operator has named as admins and as brokers. A user of the controllers' own listener also
+/// counts as a broker if it is a super user, because that is how brokers in KRaft mode log in.
 fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> Result<NamedUsers, ConfigError> {
     let names = properties.get(keys::LISTENER_NAMES).unwrap_or("CONTROLLER");
-    let own =
+    let listener =
         ListenerSettings::read(properties, names.split(',').next().unwrap_or_default().trim()).unwrap_or_default();
-    let own = own.users.iter().flat_map(|users| users.names()).map(KafkaPrincipal::user);
+    let listener_users = listener.users.iter().flat_map(|users| users.names()).map(KafkaPrincipal::user);
     let mut brokers = principals(properties, keys::BROKER_USERS)?;
-    brokers.extend(own.filter(|user| authorizer.is_some_and(|authorizer| authorizer.super_users.contains(user))));
+    let is_super_user =
+        |user: &KafkaPrincipal| authorizer.is_some_and(|authorizer| authorizer.super_users.contains(user));
+    brokers.extend(listener_users.filter(is_super_user));
     Ok(NamedUsers {
         has_foreign_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
         admins: principals(properties, keys::ADMIN_USERS)?,
@@ -195,7 +198,7 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
 }
 
 fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError> {
-    // The second one is its name up to Kafka 3.0.
+    // Up to Kafka 3.0 the setting was also called `delegation.token.master.key`.
     let secret = properties.get_resolved("delegation.token.secret.key");
     let former = properties.get_resolved("delegation.token.master.key");
     let Some(secret) = secret?.or(former?) else { return Ok(None) };

@@ -21,12 +21,13 @@ use tokio::sync::{Mutex, watch};
 /// How often a write is decided again because the log has grown in the meantime.
 const ATTEMPTS_MAX: u32 = 50;
 
-/// How long an administrative write waits at the gate, whatever timeout its client specifies.
+/// How long an administrative write waits at the gate, whatever timeout its client specifies. The gate holds such
+/// writes back while ZooKeeper is too far behind the log.
 pub const GATE_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Serializes everything that writes on a controller's behalf. Holding [`Self::turn`] blocks all other writes. For
-/// example, a rollback does this, because afterwards nothing reaches ZooKeeper any more: if ZooKeeper missed an
-/// acknowledged change of an ISR, messages would be lost.
+/// Serializes everything that writes on a controller's behalf. Holding [`Self::turn`] blocks all other writes. A
+/// rollback holds it, for example, because later changes would never reach ZooKeeper, and messages would be lost if
+/// ZooKeeper missed an acknowledged ISR change.
 #[derive(Debug, Clone, Default)]
 pub struct WriteLocks {
     /// Held while the log is written to.
@@ -35,8 +36,8 @@ pub struct WriteLocks {
     settings: Arc<Mutex<()>>,
     /// Set while nothing may be written: from the start of a rollback or a hand-over, unless it certainly failed.
     pub closed: Arc<AtomicBool>,
-    /// True while the role may have to go back to brokers that don't work with this controller. They would not delete their replicas, which
-    /// would prevent that, so clients can't delete topics.
+    /// True while clients can't delete topics, because the controller role may have to go back to brokers that don't
+    /// work with this controller. Those would not delete their replicas, and that would prevent the rollback.
     pub deletions_paused: watch::Sender<bool>,
     /// The number of unclean elections that were written: each may have lost messages.
     pub unclean_elections: Arc<AtomicU64>,
@@ -53,8 +54,8 @@ pub struct CommittedWrite<A> {
     pub end: Position,
 }
 
-/// Why nothing was written; for [`Self::Log`], the outcome shows whether it was. A client gets the [`KafkaError`] that
-/// it is converted to.
+/// Why a write has failed. Nothing was written, except for [`Self::Log`], whose outcome says whether something may have
+/// been. A client gets the [`KafkaError`] that this is converted to.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataWriteError {
     /// Another controller is the leader, or there is none.
@@ -120,9 +121,9 @@ impl MetadataWriter {
         Self { log, gate, locks, migration: None, commit_watermark: None }
     }
 
-    /// The same, where brokers in ZooKeeper mode may change settings as well. While they can, during dual-write,
-    /// [`WriteClass::Settings`] go through the migration: a client gets its response once ZooKeeper and the log have
-    /// the change.
+    /// Coordinates changes of settings with brokers in ZooKeeper mode, which may change settings in ZooKeeper as well.
+    /// While they can, during dual-write, [`WriteClass::Settings`] go through the migration: a client gets its response
+    /// once both ZooKeeper and the log have the change.
     ///
     /// The migration knows whether they can as soon as it writes to ZooKeeper. If this controller `takes_over` brokers
     /// without migration settings, they always can, and clients wait until then.
@@ -131,8 +132,8 @@ impl MetadataWriter {
         Self { migration: Some((migration, takes_over)), ..self }
     }
 
-    /// The same, where a change of shared settings is acknowledged only after `commit`. Until then the log would follow a
-    /// ZooKeeper that is restored from a backup without the change, and a revoked right would return.
+    /// Acknowledges a change of shared settings only after `commit` has returned. Before that, if ZooKeeper were
+    /// restored from a backup without the change, the log would follow it, and a revoked permission would return.
     #[must_use]
     pub fn committing_watermarks(self, commit: WatermarkCommit) -> Self {
         Self { commit_watermark: Some(commit), ..self }
@@ -194,7 +195,8 @@ impl MetadataWriter {
         drop(migration.watch().wait_for(is_checked).await);
     }
 
-    /// Returns once the leader of `epoch` knows which topics earlier leaders have deleted, if a write of this class may create one.
+    /// If a write of this class may create a topic, waits until the leader of `epoch` knows which topics earlier
+    /// leaders have deleted.
     async fn wait_for_deleted_topics(&self, class: WriteClass, epoch: KRaftLeaderEpoch) {
         let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
         if migrates
@@ -205,12 +207,12 @@ impl MetadataWriter {
         }
     }
 
-    /// Checks that no broker in ZooKeeper mode may still serve a deleted topic of this name. Every write is checked; a decision that
-    /// asks by itself can give the reason.
+    /// Checks that no broker in ZooKeeper mode may still serve a deleted topic of this name. Every write is checked
+    /// anyway, but a decision that calls this itself can give the client the reason.
     ///
     /// # Errors
-    /// TOPIC_ALREADY_EXISTS if one may. REQUEST_TIMED_OUT if that is not known yet: clients retry, whereas many take the former for
-    /// success.
+    /// TOPIC_ALREADY_EXISTS if a broker may still serve it. REQUEST_TIMED_OUT if that is not known yet, because clients
+    /// retry after a timeout, whereas many treat TOPIC_ALREADY_EXISTS as success.
     pub fn check_topic_name(&self, name: &str, image: &MetadataImage) -> Result<(), ApiError> {
         let Some((migration, _)) = &self.migration else { return Ok(()) };
         migration.deleted_topics().check_name(name, image).map_err(|error| {
@@ -236,14 +238,17 @@ impl MetadataWriter {
     }
 
     /// Decides on the newest image, writes the result, and returns once it is committed. `decide` may be called again,
-    /// if another writer was faster. A refusal, or a result without records, is returned once the quorum has confirmed this leader.
+    /// if another writer was faster. A refusal, or a result without records, is returned only once the quorum has
+    /// confirmed that this controller still leads.
     ///
     /// # Errors
-    /// The errors of `decide`. NOT_CONTROLLER: this controller is not the leader, or no longer is, or may not write any
-    /// more; in the second case the change may have been written, and the client should ask the next leader. From the
-    /// gate: REQUEST_TIMED_OUT, or NOT_CONTROLLER before the copy. UNKNOWN_SERVER_ERROR: the log refuses the records;
-    /// if they need several appends, the first ones may be in the log. Those of [`Self::check_topic_name`], if the records
-    /// create a topic.
+    /// - Any error of `decide`.
+    /// - NOT_CONTROLLER: this controller is not the leader, may not write any more, or has not finished the copy. If it
+    ///   lost the leadership during the write, the change may have been written. The client should ask the next leader.
+    /// - REQUEST_TIMED_OUT: the write waited too long at the gate.
+    /// - UNKNOWN_SERVER_ERROR: the log refuses the records. If they need several appends, the first ones may be in the
+    ///   log.
+    /// - The errors of [`Self::check_topic_name`], if the records create a topic.
     pub async fn write<A>(
         &self,
         class: WriteClass,
@@ -275,7 +280,8 @@ impl MetadataWriter {
         self.try_write(class, wait_max, decide).await.map_err(report_write_error)
     }
 
-    /// [`Self::write`] for the controller's own periodic duties. No client waits for them, so a decision without records does not involve the quorum.
+    /// [`Self::write`] for the controller's own periodic duties. No client waits for them, so a decision without
+    /// records needs no confirmation from the quorum.
     pub(crate) async fn write_unprompted<A>(
         &self,
         class: WriteClass,
@@ -303,9 +309,12 @@ impl MetadataWriter {
         written
     }
 
-    /// Has the quorum confirm that this controller still leads as in `led`, which an append does by itself. A leader that was paused
-    /// and replaced would otherwise give final answers from an old image: that no ACL matches a deletion, or that a topic is unknown,
-    /// after which a broker never asks for that ISR again (`Partition.handleAlterPartitionError`).
+    /// Has the quorum confirm that this controller still leads in the epoch of `led`. An append confirms that anyway,
+    /// so this is for answers without records.
+    ///
+    /// A leader that was paused and replaced would otherwise give final answers from an old image. It might say that no
+    /// ACL matches a deletion, or that a topic is unknown, after which a broker never asks for that ISR change again
+    /// (`Partition.handleAlterPartitionError`).
     pub(crate) async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), MetadataWriteError> {
         self.log.end().await.map_err(|_| MetadataWriteError::NotLeading)?;
         if self.check_leadership().await?.epoch == led.epoch { Ok(()) } else { Err(MetadataWriteError::NotLeading) }
@@ -335,7 +344,8 @@ impl MetadataWriter {
         let shares_settings = if class == WriteClass::Settings { self.shares_settings() } else { None };
         if self.gate.try_pass(class).map_err(MetadataWriteError::HeldBack)?.is_none() {
             if shares_settings.is_none() {
-                // A broker forwards one request at a time: one that changes nothing must not delay those behind it.
+                // The gate is closed, but a request that changes nothing need not wait. A broker forwards one request
+                // at a time, so waiting would delay those behind it.
                 let image = self.log.image();
                 let ControllerResult { records, answer } = decide(&image)?;
                 if records.is_empty() {

@@ -1,7 +1,8 @@
 //! The audit log: which operator asked a controller for which step, when, and how it ended.
 //!
-//! Kafka's metadata log has no record for this, so each controller appends lines of JSON to a file of its own. A name is
-//! what the operator's machine says, and is not authenticated: the control socket trusts every process that can open it.
+//! Kafka's metadata log has no record for this, so each controller appends lines of JSON to a file of its own. The
+//! operator's name is whatever the client claims. It is not authenticated, because the control socket trusts every
+//! process that can open it.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -23,35 +24,36 @@ pub fn audit_log_path(data_dir: &Path) -> PathBuf {
     if moved.exists() { moved } else { data_dir.join(AUDIT_FILE) }
 }
 
-/// Reads the audit logs of several controllers into one, in the order of time. Blocks on the disk.
+/// Reads the audit logs of several controllers, and merges them in chronological order. Blocks on the disk.
 ///
 /// # Errors
 /// A file can't be read, or is not an audit log.
 pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
     let mut entries = BTreeMap::new();
     for file in files {
-        let unread = || {
+        let unreadable = || {
             Failure::failed(format!("the audit log {} can't be read", file.display()))
                 .next(format!("copy {AUDIT_FILE} from the controller's directory again"))
         };
-        let bytes = fs::read(file).map_err(|error| unread().because(&error))?;
+        let bytes = fs::read(file).map_err(|error| unreadable().because(&error))?;
         for line in bytes.split(|byte| *byte == b'\n') {
             match serde_json::from_slice::<AuditEntry>(line) {
                 Ok(entry) => {
+                    // A step is usually logged twice: without a result when it begins, and with one when it ends.
                     let step = (entry.at_ms, entry.operator.clone(), entry.command.clone());
-                    let known = entries.entry(step).or_insert_with(|| entry.clone());
-                    known.result = known.result.take().or(entry.result);
+                    let merged = entries.entry(step).or_insert_with(|| entry.clone());
+                    merged.result = merged.result.take().or(entry.result);
                 }
                 // The line is empty, or a crash or a full disk has cut it off.
                 Err(error) if error.is_eof() => {}
-                Err(error) => return Err(unread().because(&error)),
+                Err(error) => return Err(unreadable().because(&error)),
             }
         }
     }
     Ok(entries.into_values().collect())
 }
 
-/// A request in words, without any value that could be a secret; `None` if it is not recorded.
+/// Describes a request in words, without any value that could be a secret; `None` if the request is not audited.
 fn describe_request(request: &ControlRequest) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
     let accepting = |accepted: &diagnostics::AcceptedFindings| {
@@ -126,7 +128,7 @@ impl AuditLog {
         let operator = operator.unwrap_or_else(|| "unknown".to_owned());
         let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None, roll_call: None };
         if let ControlRequest::AllowRestart { question, .. } = request {
-            // Refusals are left out, because `migrate` asks twice a second until it may.
+            // Refusals are not logged, because `migrate` asks twice a second until it gets the permit.
             let permit = work.await?;
             let brokers = question.among.iter().map(|id| id.0).collect();
             self.append(&AuditEntry { brokers, result: Some("permitted".to_owned()), ..entry }).await;
@@ -144,7 +146,7 @@ impl AuditLog {
     }
 
     async fn append(&self, entry: &AuditEntry) {
-        // The first line break ends a line that was cut off.
+        // The leading line break ends the previous line, in case a crash or a full disk has cut that off.
         let path = self.0.clone();
         let line = format!("\n{}\n", serde_json::json!(entry));
         let written = run_blocking("the audit log was not written", move || {

@@ -38,7 +38,7 @@ pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoc
     }
 }
 
-/// The rules for changes, besides the log.
+/// What decides a change, apart from the metadata in the log.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ChangeRules {
     /// The settings by which clients' requests are answered.

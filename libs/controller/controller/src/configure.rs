@@ -28,7 +28,7 @@ use crate::options::{BrokerServiceOptions, ControllerOptions};
 const DELETED_TOPICS_SHARE: f64 = 0.2;
 
 impl ControllerOptions {
-    /// The options of the controller with this file. Nothing is opened but the files that it names.
+    /// The options of the controller with this file. Reads the files that it names, but opens no connection or port.
     ///
     /// # Errors
     /// The key, and why its value, or the file that it names, can't be used.
@@ -57,7 +57,8 @@ fn unusable(reason: impl Display) -> ConfigError {
     ConfigError::new(reason.to_string())
 }
 
-/// What a file says about all controllers, for the rules. Without relays it is taken to be unfinished, and meant for one restart.
+/// Gathers the facts about all controllers that the rules in `checks` need from their file. The procedure is always
+/// given as the one with one restart, because a file without relays is assumed to be unfinished.
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
@@ -129,7 +130,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
     })
 }
 
-/// The same for the file of one controller, which is complete.
+/// Like [`describe_controllers`], but for the complete file of one controller, which also determines the procedure.
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
@@ -158,9 +159,10 @@ pub fn read_client_security(quorum: &QuorumConfig) -> Result<ChannelSecurity, Co
     client_security(&quorum.client()).map_err(|why| unusable(format!("among the keys {}*: {why}", keys::CLIENT_PREFIX)))
 }
 
-/// Whether a relay is advertised with other hosts than the one between brokers, or with a port that it does not bind.
+/// Whether a relay is behind address translation: it is advertised with other hosts than the relay of the inter-broker
+/// listener, or with a port that it does not bind.
 fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
-    let split = |name: &str| -> (Vec<_>, Vec<_>) {
+    let hosts_and_ports = |name: &str| -> (Vec<_>, Vec<_>) {
         quorum
             .relays
             .get(name)
@@ -169,12 +171,13 @@ fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
             .filter_map(|address| split_address(address))
             .unzip()
     };
-    let (hosts, ports) = split(relay);
+    let (hosts, ports) = hosts_and_ports(relay);
     let bound = quorum.bound_addresses.get(relay).and_then(|address| split_address(address));
-    hosts != split(quorum.inter_broker_listener()).0 || bound.is_some_and(|(_, port)| !ports.contains(&port))
+    hosts != hosts_and_ports(quorum.inter_broker_listener()).0 || bound.is_some_and(|(_, port)| !ports.contains(&port))
 }
 
-/// A name that can't be resolved has no addresses, and is then only compared as it is written.
+/// Resolves the host of each address. A host that can't be resolved gets no IP addresses, and is then compared only by
+/// its name.
 fn resolve_hosts<'a>(addresses: impl Iterator<Item = &'a String>) -> BTreeMap<String, Vec<IpAddr>> {
     let resolve = |address: (&str, u16)| {
         let found = address.to_socket_addrs().into_iter().flatten();
@@ -187,9 +190,9 @@ fn read_broker_file(path: &Path) -> Result<ClusterSettings, ConfigError> {
     let key = keys::BROKER_FILE;
     let file = BrokerConfig::read(path)
         .map_err(|error| unusable(format!("{key}: {error}; after the takeover you can leave it out")))?;
-    // The controllers' own file would always agree with itself.
-    let is_brokers = ["broker.id", "log.dirs", "log.dir"].iter().any(|key| file.get(key).is_some());
-    if !is_brokers || file.get(keys::PROCESS_ROLES) == Some("controller") {
+    // Refuse a controller's file, because comparing the controllers' settings with it would prove nothing.
+    let has_broker_keys = ["broker.id", "log.dirs", "log.dir"].iter().any(|key| file.get(key).is_some());
+    if !has_broker_keys || file.get(keys::PROCESS_ROLES) == Some("controller") {
         return Err(unusable(format!(
             "{key}: {} is not a broker's file: name a copy of any broker's server.properties",
             path.display()

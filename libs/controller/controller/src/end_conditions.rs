@@ -14,8 +14,11 @@ use store_zk::ZkStore;
 
 use crate::settings::{SettingsCheck, describe_findings, is_skipped};
 
-/// The controllers have the brokers' settings, every restarted broker has shown that it still has its messages, and no setting that a
-/// broker wrote would be lost or keep a broker from starting. No rollback has begun, and no restart is under way.
+/// Checks the conditions for finalizing the migration:
+/// - the controllers have the same settings as the brokers;
+/// - every restarted broker has shown that it still has its messages;
+/// - no setting that a broker wrote would be lost, or keep a broker from starting;
+/// - no rollback has begun, and no restart is under way.
 pub(crate) struct EndConditions {
     log: Arc<dyn QuorumLog>,
     store: Arc<ZkStore>,
@@ -23,8 +26,10 @@ pub(crate) struct EndConditions {
     brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
     remedies: Mutex<Vec<NextStep>>,
     codes: Mutex<Vec<String>>,
-    /// What the operator who is finalizing accepts. It is kept here because `migration` knows only one switch for all brokers.
+    /// The findings that the finalizing operator accepts. They are kept here because `migration` has only the flag
+    /// `despite_brokers`, which covers all brokers at once.
     accepted: Mutex<AcceptedFindings>,
+    /// Lets only one finalization at a time use `accepted`.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -54,7 +59,7 @@ impl EndConditions {
         accepted: &AcceptedFindings,
         finalization: impl Future<Output = T>,
     ) -> T {
-        /// A dry run is dropped when its client leaves.
+        /// Clears the acceptances on drop, because the future of a dry run is dropped when its client disconnects.
         struct AcceptanceScope<'a>(&'a Mutex<AcceptedFindings>);
         impl Drop for AcceptanceScope<'_> {
             fn drop(&mut self) {
@@ -74,7 +79,7 @@ impl EndConditions {
         self.remedies.lock().clone()
     }
 
-    /// The same for their codes.
+    /// The codes of the most recent objections, which are kept here for the same reason as the remedies.
     pub(crate) fn codes(&self) -> Vec<String> {
         self.codes.lock().clone()
     }
@@ -103,7 +108,8 @@ impl EndConditions {
         }
 
         *self.codes.lock() = codes;
-        // The last broker may have written one after its permit, or while the brokers were asked above.
+        // Checked last, because a broker may have written a harmful setting since the last permit was granted, or while
+        // the brokers were being queried above.
         objections
             .extend(describe_findings(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
         (objections, remedies)
@@ -123,7 +129,8 @@ impl FinalizationCheck for EndConditions {
     }
 }
 
-/// The objection of a controller that serves no brokers, if brokers have run in KRaft mode with another one.
+/// The objection of a controller that serves no brokers, if a broker has registered in KRaft mode while the controllers
+/// still served them.
 fn unserved_brokers_objection(image: &MetadataImage) -> Option<String> {
     if image.cluster().brokers().all(|(_, broker)| broker.is_migrating_zk_broker) {
         return None;

@@ -1,4 +1,5 @@
-//! What brokers show of their cluster, to be compared across a stop: settings, topics, ACLs and end offsets.
+//! Takes an inventory of a cluster from its brokers: settings, topics, ACLs and end offsets. The inventories from
+//! before and after a stop are then compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +22,13 @@ const DESCRIBE_CONFIGS: i16 = 1;
 const DESCRIBE_ACLS: i16 = 1;
 const LIST_OFFSETS: i16 = 2;
 
-/// Kafka's numbers for a default value, for a config of a topic, and for "any" in a filter.
+/// Kafka's codes for the config sources `DEFAULT_CONFIG` and `DYNAMIC_TOPIC_CONFIG`, and for `ANY` in an ACL filter.
 const DEFAULT_SOURCE: i8 = 5;
 const TOPIC_SOURCE: i8 = 1;
 const ANY: i8 = 1;
 
-/// Parts of the names of settings that KRaft mode or another image must spell differently. The ACLs show whether there is an authorizer.
+/// Settings whose names contain one of these are not compared, because KRaft mode or another container image needs a
+/// different value. A missing authorizer is still noticed, when the ACLs are compared.
 const RESPELLED: [&str; 8] = [
     "listeners",
     "protocol.map",
@@ -41,17 +43,17 @@ const RESPELLED: [&str; 8] = [
 /// A topic's name and partitions, from a metadata response.
 type NamedTopic = (TopicName, Vec<MetadataResponsePartition>);
 
-/// A cluster as its brokers show it. Brokers hide their secrets, so it has none.
+/// A cluster as its brokers report it. It contains no secrets, because brokers never report those.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct ClusterInventory {
     /// The configs of each broker and each topic, by a name such as `broker 1`. The value is `None` for a default or a secret.
     configs: BTreeMap<String, BTreeMap<String, Option<String>>>,
-    /// Each partition's replicas, and its end offset if its leader has said it.
+    /// Each partition's replicas, and its end offset if its leader has reported one.
     partitions: BTreeMap<String, (Vec<i32>, Option<i64>)>,
     /// Every access control entry.
     rights: BTreeSet<String>,
-    /// The errors with which brokers have shown no entries, as they do without an authorizer.
+    /// The errors that brokers returned to `DescribeAcls`, as they do if they have no authorizer.
     #[serde(default)]
     refusals_of_rights: BTreeSet<String>,
 }
@@ -66,20 +68,21 @@ impl ClusterInventory {
         security: &ChannelSecurity,
     ) -> Result<Self, ChannelError> {
         let mut inventory = Self::default();
-        for (id, at) in brokers {
+        for (id, endpoint) in brokers {
             let metadata =
-                ask_broker(at, security, NodeId::NONE, &MetadataRequest::default().with_topics(None), METADATA).await?;
+                ask_broker(endpoint, security, NodeId::NONE, &MetadataRequest::default().with_topics(None), METADATA)
+                    .await?;
             let topics: Vec<NamedTopic> =
                 metadata.topics.into_iter().filter_map(|topic| Some((topic.name?, topic.partitions))).collect();
 
             inventory.add_replicas(&topics);
-            inventory.add_end_offsets(at, security, *id, &topics).await?;
+            inventory.add_end_offsets(endpoint, security, *id, &topics).await?;
 
             let of_topics = topics.iter().map(|(name, _)| (ConfigResourceType::Topic, name.to_string()));
             inventory
-                .add_configs(at, security, of_topics.chain([(ConfigResourceType::Broker, id.to_string())]))
+                .add_configs(endpoint, security, of_topics.chain([(ConfigResourceType::Broker, id.to_string())]))
                 .await?;
-            inventory.add_rights(at, security).await?;
+            inventory.add_rights(endpoint, security).await?;
         }
         Ok(inventory)
     }
@@ -97,7 +100,7 @@ impl ClusterInventory {
     /// Asks the broker `leader` for the end offsets of the partitions that it leads.
     async fn add_end_offsets(
         &mut self,
-        at: &ListenerEndpoint,
+        endpoint: &ListenerEndpoint,
         security: &ChannelSecurity,
         leader: NodeId,
         topics: &[NamedTopic],
@@ -112,7 +115,7 @@ impl ClusterInventory {
         }
         let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(requested);
 
-        for topic in ask_broker(at, security, NodeId::NONE, &request, LIST_OFFSETS).await?.topics {
+        for topic in ask_broker(endpoint, security, NodeId::NONE, &request, LIST_OFFSETS).await?.topics {
             for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                 let name = format!("{}-{}", topic.name.as_str(), partition.partition_index);
                 let (_, end_offset) = self.partitions.entry(name).or_default();
@@ -124,7 +127,7 @@ impl ClusterInventory {
 
     async fn add_configs(
         &mut self,
-        at: &ListenerEndpoint,
+        endpoint: &ListenerEndpoint,
         security: &ChannelSecurity,
         resources: impl Iterator<Item = (ConfigResourceType, String)>,
     ) -> Result<(), ChannelError> {
@@ -134,7 +137,7 @@ impl ClusterInventory {
             resource.with_resource_name(StrBytes::from_string(name))
         });
         let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-        for result in ask_broker(at, security, NodeId::NONE, &request, DESCRIBE_CONFIGS).await?.results {
+        for result in ask_broker(endpoint, security, NodeId::NONE, &request, DESCRIBE_CONFIGS).await?.results {
             let is_topic = result.resource_type == ConfigResourceType::Topic.code();
             let name = format!("{} {}", if is_topic { "topic" } else { "broker" }, result.resource_name);
             if result.error_code != 0 {
@@ -158,7 +161,11 @@ impl ClusterInventory {
         Ok(())
     }
 
-    async fn add_rights(&mut self, at: &ListenerEndpoint, security: &ChannelSecurity) -> Result<(), ChannelError> {
+    async fn add_rights(
+        &mut self,
+        endpoint: &ListenerEndpoint,
+        security: &ChannelSecurity,
+    ) -> Result<(), ChannelError> {
         let any = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
             .with_pattern_type_filter(ANY)
@@ -169,7 +176,7 @@ impl ClusterInventory {
             .with_principal_filter(None)
             .with_host_filter(None);
 
-        let described = ask_broker(at, security, NodeId::NONE, &any, DESCRIBE_ACLS).await?;
+        let described = ask_broker(endpoint, security, NodeId::NONE, &any, DESCRIBE_ACLS).await?;
         let refusal = kafka_protocol::ResponseError::try_from_code(described.error_code);
         self.refusals_of_rights.extend(refusal.map(|error| format!("the answer {error} to a question for rights")));
         for resource in &described.resources {
@@ -184,47 +191,48 @@ impl ClusterInventory {
         Ok(())
     }
 
-    /// What `now` lacks or has differently, in sentences. A config that the new release does not know is no difference.
+    /// Describes what is missing or different in the later inventory `now`. A config that the new release does not know
+    /// is ignored.
     pub fn list_differences(&self, now: &Self) -> Vec<String> {
-        let mut found = Vec::new();
+        let mut differences = Vec::new();
         for (name, (replicas, end)) in &self.partitions {
             let Some((new_replicas, new_end)) = now.partitions.get(name) else {
-                found.push(format!("{name} is missing"));
+                differences.push(format!("{name} is missing"));
                 continue;
             };
             if new_replicas != replicas {
-                found.push(format!("{name} has the replicas {new_replicas:?}, and had {replicas:?}"));
+                differences.push(format!("{name} has the replicas {new_replicas:?}, and had {replicas:?}"));
                 continue;
             }
             match (end, new_end) {
-                (Some(_), None) => found.push(format!("no leader reports the end offset of {name}")),
+                (Some(_), None) => differences.push(format!("no leader reports the end offset of {name}")),
                 (Some(end), Some(new_end)) if new_end < end => {
-                    found.push(format!("the end offset of {name} is {new_end}, but was {end}"));
+                    differences.push(format!("the end offset of {name} is {new_end}, but was {end}"));
                 }
                 _ => {}
             }
         }
 
         for (owner, configs) in &self.configs {
-            let set = configs
+            let comparable = configs
                 .iter()
                 .filter_map(|(key, value)| Some((key, value.as_ref()?, now.configs.get(owner)?.get(key)?)));
-            let changed = set.filter(|(key, old, new)| {
+            let changed = comparable.filter(|(key, old, new)| {
                 new.as_ref() != Some(old) && !RESPELLED.iter().any(|part| key.contains(part))
             });
-            found.extend(changed.map(|(key, old, new)| {
+            differences.extend(changed.map(|(key, old, new)| {
                 format!("{owner} has {key}={}, and had {old}", new.as_deref().unwrap_or("its default"))
             }));
         }
 
         for (old, new) in [(&self.rights, &now.rights), (&self.refusals_of_rights, &now.refusals_of_rights)] {
-            found.extend(old.difference(new).map(|entry| format!("gone: {entry}")));
-            found.extend(new.difference(old).map(|entry| format!("new: {entry}")));
+            differences.extend(old.difference(new).map(|entry| format!("gone: {entry}")));
+            differences.extend(new.difference(old).map(|entry| format!("new: {entry}")));
         }
-        found
+        differences
     }
 
-    /// How much it has, in a few words.
+    /// How many settings, ACLs and end offsets it has, in a few words.
     pub fn summarize(&self) -> String {
         let settings = self.configs.values().flat_map(BTreeMap::values).flatten().count();
         let ends = self.partitions.values().filter(|(_, end)| end.is_some()).count();

@@ -31,7 +31,8 @@ pub(crate) fn report_quorum(status: &QuorumStatus, own_end: i64) -> QuorumReport
     }
 }
 
-/// What a seal means for the operator. `is_taken_back`: this controller's directory was taken back.
+/// What a seal means for the operator. `is_taken_back` says whether this controller's directory was taken back from
+/// Kafka after a hand-over.
 pub(crate) fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
     let why = match seal {
         QuorumSeal::HandOverUndone => return None,
@@ -80,16 +81,16 @@ pub(crate) fn explain_missing_leader(status: &QuorumStatus) -> Option<String> {
 /// Another controller leads, which is named, or there has been no leader for too long, with the reason.
 pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure> {
     let waiting = async {
-        let mut now = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
+        let mut leadership = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
         loop {
-            if now.active {
+            if leadership.active {
                 return Ok(());
             }
             // A controller that was just elected becomes active in a moment.
-            if let Some(leader) = now.leader.filter(|leader| *leader != log.node_id()) {
+            if let Some(leader) = leadership.leader.filter(|leader| *leader != log.node_id()) {
                 return Err(not_leader_failure(leader, &log.quorum()));
             }
-            now = log.wait_for_leadership(Some(now)).await.map_err(explain_store_error)?;
+            leadership = log.wait_for_leadership(Some(leadership)).await.map_err(explain_store_error)?;
         }
     };
     match timeout(LEADER_WITHIN, waiting).await {
@@ -101,23 +102,23 @@ pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure
     }
 }
 
-/// Waits until the controller of `log` leads, and returns whether it is active. On a log that a rollback has sealed no
-/// leader is, but the leader is still the one to ask.
+/// Waits until the controller of `log` leads, and returns whether it is active. On a sealed log no leader becomes
+/// active, but requests must still go to the leader.
 ///
 /// # Errors
 /// As [`wait_until_active`].
 pub(crate) async fn wait_until_leading(log: &dyn QuorumLog) -> Result<bool, Failure> {
-    let now = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
-    if log.is_sealed() && now.leader == Some(log.node_id()) {
-        return Ok(now.active);
+    let leadership = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
+    if log.is_sealed() && leadership.leader == Some(log.node_id()) {
+        return Ok(leadership.active);
     }
     wait_until_active(log).await.map(|()| true)
 }
 
 fn not_leader_failure(leader: NodeId, quorum: &QuorumStatus) -> Failure {
-    let at = quorum.members.iter().find(|member| member.id == leader).map(|member| member.address.clone());
+    let address = quorum.members.iter().find(|member| member.id == leader).map(|member| member.address.clone());
     Failure::failed("this controller does not lead")
-        .why(format!("controller {leader} does, at {}", at.unwrap_or_else(|| "an unknown address".to_owned())))
+        .why(format!("controller {leader} does, at {}", address.unwrap_or_else(|| "an unknown address".to_owned())))
         .next(format!("run this there, with the data directory of controller {leader}"))
         .field("leader", leader.0)
 }

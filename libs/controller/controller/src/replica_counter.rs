@@ -1,4 +1,4 @@
-//! Which brokers have replicas, or all that is wrong with ZooKeeper's content if that can't be determined.
+//! Counts the replicas of each broker. If that fails, it reports everything that is wrong with ZooKeeper's content.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

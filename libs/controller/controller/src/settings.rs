@@ -1,4 +1,5 @@
-//! Whether this controller has the brokers' settings, and the other controllers have the same (`docs/reference/settings.md`).
+//! Checks that this controller has the same settings as the brokers and the other controllers
+//! (`docs/reference/settings.md`).
 //!
 //! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
 //! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and
@@ -36,10 +37,11 @@ use crate::options::BrokerServiceOptions;
 /// How often the leader looks for brokers that were restarted.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long an answer counts. Without a restart only a broker's dynamic configs change.
+/// How long a broker's answer is cached. It rarely changes, because only dynamic configs can change without a restart.
 const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
 
-/// After this many questions in a row without an answer a broker is reported. The first may fail because it registers before it listens.
+/// A broker is reported after this many failed queries in a row. One is not enough, because a broker registers before
+/// it listens.
 const FAILURES_REPORTED: u32 = 3;
 
 /// The findings about the settings that controllers share with the brokers.
@@ -79,7 +81,7 @@ pub(crate) struct SettingsCheck {
 
 #[derive(Debug, Default)]
 struct SettingsComparison {
-    /// In the settings that controllers share with the brokers.
+    /// The findings with one of the [`DIFFERENCE_CODES`].
     differences: Vec<Finding>,
     /// What would have blocked the takeover, such as a broker that keeps failing to answer.
     objections: Vec<Finding>,
@@ -116,20 +118,21 @@ impl SettingsCheck {
     /// the controllers, or that could not be compared.
     pub(crate) async fn find_blockers(&self, log: &dyn QuorumLog, accepted: &AcceptedFindings) -> Vec<String> {
         let image = log.image();
-        let mut found = self.compare(&image, true).await;
-        found.extend(report_if_all_are_down(&image));
-        found.retain(|finding| finding.severity == Severity::Blocker || is_awaited(finding, accepted));
+        let mut findings = self.compare(&image, true).await;
+        findings.extend(report_if_all_are_down(&image));
+        findings.retain(|finding| finding.severity == Severity::Blocker || is_awaited(finding, accepted));
 
-        let mut blockers = describe_findings(&found);
+        let mut blockers = describe_findings(&findings);
         blockers.extend(list_controller_differences(log));
-        if found.iter().any(|finding| finding.code != Code::BrokerNotAsked) {
+        if findings.iter().any(|finding| finding.code != Code::BrokerNotAsked) {
             blockers.push("after a change of their file, restart the controllers one by one".to_owned());
         }
         blockers
     }
 
-    /// Compares with the brokers in `/brokers/ids`, so that a takeover is refused at once and with all lines to add. A
-    /// broker that does not answer is left to the probe, which holds the claim back. Returns the oldest release, if that needs the agent.
+    /// Compares with the brokers in `/brokers/ids`, so that a takeover is refused at once, with all the lines that the
+    /// operator must add. A broker that does not answer is not refused here: the migration's probe delays the claim
+    /// until it answers. Returns the oldest release among the brokers, if that needs the agent.
     ///
     /// # Errors
     /// Blocked: a broker or another controller has other settings, or hidden ones can't be compared.
@@ -148,10 +151,10 @@ impl SettingsCheck {
             facts.brokers.add_answer(id, answer);
         }
 
-        let mut found =
+        let mut findings =
             check_part(CheckOccasion::Takeover, &[FactSource::ControllerFile, FactSource::Settings], &facts);
-        found.retain(|finding| finding.severity == Severity::Blocker);
-        refuse(&found, REFUSED).map_err(|failure| {
+        findings.retain(|finding| finding.severity == Severity::Blocker);
+        refuse(&findings, REFUSED).map_err(|failure| {
             failure.next("restart the controllers if you have changed their file, then run the same command again")
         })?;
 
@@ -164,9 +167,9 @@ impl SettingsCheck {
 
     /// The differences that the last comparison found, without asking any broker.
     pub(crate) fn differences(&self) -> Vec<String> {
-        let mut found = self.last_comparison.lock().differences.clone();
-        found.retain(|finding| finding.severity == Severity::Blocker);
-        describe_findings(&found)
+        let mut findings = self.last_comparison.lock().differences.clone();
+        findings.retain(|finding| finding.severity == Severity::Blocker);
+        describe_findings(&findings)
     }
 
     /// The codes of [`Self::differences`].
@@ -184,7 +187,8 @@ impl SettingsCheck {
         describe_findings(&self.last_comparison.lock().objections)
     }
 
-    /// What would keep a broker from starting in KRaft mode, or be lost to it there. Brokers in ZooKeeper mode can write that at any time.
+    /// Finds the metadata that would keep a broker from starting in KRaft mode, or that it would lose there. Brokers in
+    /// ZooKeeper mode can write such metadata at any time.
     pub(crate) fn find_restart_blockers(&self, image: &MetadataImage, held_back: Vec<ImportProblem>) -> Vec<Finding> {
         let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
         facts.zookeeper.problems = held_back;
@@ -202,10 +206,10 @@ impl SettingsCheck {
         image: &MetadataImage,
         accepted: &AcceptedFindings,
     ) -> Option<NextStep> {
-        let mut found = self.last_comparison.lock().differences.clone();
-        found.extend(report_if_all_are_down(image));
+        let mut findings = self.last_comparison.lock().differences.clone();
+        findings.extend(report_if_all_are_down(image));
         let silent = Vec::from_iter(
-            found.iter().filter(|finding| is_awaited(finding, accepted)).map(|finding| finding.subject.name_thing()),
+            findings.iter().filter(|finding| is_awaited(finding, accepted)).map(|finding| finding.subject.name_thing()),
         );
         if silent.is_empty() {
             return None;
@@ -228,8 +232,8 @@ impl SettingsCheck {
         }
     }
 
-    /// Compares with the brokers that run according to the log, once the metadata is copied. With `ask_all` no earlier
-    /// answer counts.
+    /// Compares with the brokers that run according to the log, once the metadata is copied, and returns the
+    /// differences. With `ask_all` it ignores cached answers, and asks every broker again.
     async fn compare(&self, image: &MetadataImage, ask_all: bool) -> Vec<Finding> {
         let running: BTreeMap<NodeId, _> = list_running_brokers(image).collect();
         let mut answers = self.answers.lock().await;
@@ -247,7 +251,7 @@ impl SettingsCheck {
         answers.extend(fresh);
 
         let mut facts = self.facts_for_takeover();
-        // The copy of a broker's file may be outdated days later.
+        // Don't compare with the copy of a broker's file, which may be out of date by now.
         facts.controllers.broker_file = ClusterSettings::default();
         facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, find_mode(broker))).collect();
         for (id, cached) in answers.iter() {
@@ -255,14 +259,15 @@ impl SettingsCheck {
         }
         facts.gathered.extend([FactSource::ControllerFile, FactSource::Settings]);
 
-        let (found, mut objections): (Vec<_>, Vec<_>) = check(CheckOccasion::InCharge, &facts)
+        let (differences, mut objections): (Vec<_>, Vec<_>) = check(CheckOccasion::InCharge, &facts)
             .into_iter()
             .partition(|finding| DIFFERENCE_CODES.contains(&finding.code));
         let keeps_failing = |finding: &&Finding| {
             answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && finding.subject == (*id).into())
         };
-        objections
-            .extend(found.iter().filter(|finding| finding.code == Code::BrokerNotAsked).filter(keeps_failing).cloned());
+        objections.extend(
+            differences.iter().filter(|finding| finding.code == Code::BrokerNotAsked).filter(keeps_failing).cloned(),
+        );
 
         let mut last = self.last_comparison.lock();
         if objections != last.objections {
@@ -270,8 +275,8 @@ impl SettingsCheck {
                 tracing::warn!("{sentence}");
             }
         }
-        *last = SettingsComparison { differences: found.clone(), objections, protocols: facts.brokers.protocols };
-        found
+        *last = SettingsComparison { differences: differences.clone(), objections, protocols: facts.brokers.protocols };
+        differences
     }
 
     async fn ask(&self, id: NodeId, broker: &BrokerRegistration, failures: u32) -> (NodeId, CachedAnswer) {
@@ -308,6 +313,7 @@ pub(crate) fn is_skipped(broker: impl std::fmt::Display, accepted: &AcceptedFind
     accepted.covers(Code::BrokerNotAsked, broker) || accepted.covers_all(Code::BrokerLeftBehind)
 }
 
+/// Whether this finding is about a broker that has not answered, and that the operator has not chosen to skip.
 fn is_awaited(finding: &Finding, accepted: &AcceptedFindings) -> bool {
     finding.code == Code::BrokerNotAsked && !is_skipped(finding.subject.name_thing(), accepted)
 }
@@ -345,7 +351,8 @@ pub(crate) fn describe_findings(found: &[Finding]) -> Vec<String> {
         .collect()
 }
 
-/// The controllers whose settings differ from ours, a sentence each. A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
+/// A sentence for each controller whose settings differ from ours. A follower compares itself only with the leader, so
+/// that one misconfigured controller does not make all of them look unhealthy.
 pub(crate) fn list_controller_differences(log: &dyn QuorumLog) -> Vec<String> {
     let quorum = log.quorum();
     let is_relevant =

@@ -25,10 +25,12 @@ pub(crate) struct StoredOrder {
     /// would set aside every replica with another id.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) uncompared: BTreeSet<NodeId>,
-    /// The highest broker epoch in `/brokers/ids` when the order was given. A run with a higher one has begun since.
+    /// The highest broker epoch in `/brokers/ids` when the order was given. A broker with a higher epoch has been
+    /// restarted since.
     #[serde(default)]
     pub(crate) newest_run: i64,
-    /// The oldest release among the brokers when the order was given, if that needs the agent. The order is then kept for its sake.
+    /// The oldest release among the brokers when the order was given, if that needs the agent. The order then stays in
+    /// the log, so that later leaders know the release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) old_release: Option<BrokerRelease>,
 }
@@ -62,8 +64,8 @@ impl StoredOrder {
         log.set_standing_order(order).await.map_err(explain_store_error)
     }
 
-    /// The brokers that must not be made to prove anything: those that the order leaves out, until they are restarted.
-    /// A new run may have been repaired, and has no producer ids yet that the proof could use up.
+    /// The brokers that are exempt from the proof: those that the order leaves out, until they are restarted. After a
+    /// restart a broker may have been repaired, and it has no producer ids yet that the proof could use up.
     pub(crate) fn exempt_from_proof(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         let is_restarted =
             |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| broker.epoch.0 > self.newest_run);

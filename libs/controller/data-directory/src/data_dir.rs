@@ -162,7 +162,8 @@ impl DirectoryHold {
     /// # Errors
     /// Blocked: a process holds it. Failed: the lock file can't be opened.
     pub fn take(path: &Path) -> Result<Self, Failure> {
-        // No controller has ever started in it, for example because it is a copy. So no lock file is created there.
+        // Without a lock file, no controller has ever started in this directory, for example because it is a copy. Then
+        // none is created.
         let lock = path.join(LOCK);
         let was_used = lock.try_exists().map_err(|error| {
             Failure::failed(format!("can't access {}", lock.display()))
@@ -198,6 +199,7 @@ pub fn describe_holder(path: &Path) -> Option<Failure> {
 pub fn create_private_dir(path: &Path) -> Result<(), Failure> {
     DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, &error))?;
     let mode = fs::metadata(path).map_err(|error| unusable(path, &error))?.permissions().mode();
+    // Neither the group nor other users have any permission.
     if mode & 0o077 == 0 {
         return Ok(());
     }

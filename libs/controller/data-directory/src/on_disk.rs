@@ -49,8 +49,9 @@ impl LogOnDisk {
         run_blocking("the log was not read", move || Self::read(&data_dir, at)).await
     }
 
-    /// Reads the log of a data directory. With `at`, the image is the one at this offset (exclusive end), which takes a
-    /// snapshot below it or a log that begins at 0. Without it, a directory that was handed over always reads as finalized.
+    /// Reads the log of a data directory. With `at`, the image is the one at this offset (exclusive end), which
+    /// requires a snapshot at or below it, or a log that begins at 0. Without `at`, the image of a directory that was
+    /// handed over is always marked as finalized.
     ///
     /// # Errors
     /// The log can't be read, contradicts itself, or has no image at `at`.
@@ -164,7 +165,8 @@ pub fn is_torn_end(damage: &FileDamage) -> bool {
     }
 }
 
-/// Kafka 4 leaves the migration state out of its snapshots, but only a finalized log is ever handed over.
+/// Marks the image of a handed-over log as finalized. Kafka 4 leaves the migration state out of its snapshots, but only
+/// a finalized log is ever handed over.
 fn mark_finalized(image: &MetadataImage) -> Result<MetadataImage, Failure> {
     let state =
         ZkMigrationStateRecord { zk_migration_state: ZkMigrationState::PostMigration.code(), ..Default::default() };

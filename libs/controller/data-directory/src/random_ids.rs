@@ -12,6 +12,7 @@ pub fn generate_uuid() -> Result<Uuid, Failure> {
     loop {
         let mut bytes = [0; 16];
         generate_bytes(&mut bytes)?;
+        // The version (4) and the variant of RFC 4122.
         bytes[6] = bytes[6] & 0x0f | 0x40;
         bytes[8] = bytes[8] & 0x3f | 0x80;
         let id = Uuid::from_bytes(bytes);

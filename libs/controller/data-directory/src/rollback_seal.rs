@@ -145,15 +145,15 @@ impl RollbackSeal {
     }
 }
 
-/// Why a seal can't be read. Only if the file itself `is_seen` is it certain that a rollback was begun, because this
-/// user may lack access to a folder above it.
+/// Explains why a seal can't be read. It says that a rollback was begun only if `is_seen` finds the file itself,
+/// because otherwise this user may just lack access to a folder above it.
 fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Failure {
-    let seen = file.ancestors().find(|path| is_seen(path)).unwrap_or(file);
+    let nearest_visible = file.ancestors().find(|path| is_seen(path)).unwrap_or(file);
     let failure = match error.kind() {
-        io::ErrorKind::PermissionDenied if seen != file => {
-            Failure::failed(format!("{} can't be entered", seen.display())).because(error)
+        io::ErrorKind::PermissionDenied if nearest_visible != file => {
+            Failure::failed(format!("{} can't be entered", nearest_visible.display())).because(error)
         }
-        _ if seen != file => Failure::failed(format!("{} can't be read", file.display())).because(error),
+        _ if nearest_visible != file => Failure::failed(format!("{} can't be read", file.display())).because(error),
         _ => Failure::failed(format!("{} can't be read", file.display()))
             .because(error)
             .why("it exists, so a rollback of this data directory was begun"),

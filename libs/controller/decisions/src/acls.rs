@@ -151,8 +151,8 @@ pub fn find<'a>(
     filter: &AclFilter,
 ) -> Result<Vec<(AclId, &'a AccessControlEntry)>, ApiError> {
     filter.check()?;
-    let meant = image.acls().iter().filter(|(_, entry)| filter.matches(entry));
-    Ok(meant.map(|(id, entry)| (id, entry.as_ref())).collect())
+    let matching = image.acls().iter().filter(|(_, entry)| filter.matches(entry));
+    Ok(matching.map(|(id, entry)| (id, entry.as_ref())).collect())
 }
 
 /// The entries that each filter deleted, in the order of the request.
@@ -163,12 +163,12 @@ pub fn delete(image: &MetadataImage, filters: &[AclFilter]) -> ControllerResult<
     let mut gone: BTreeSet<AclId> = BTreeSet::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(filters.len()));
     for filter in filters {
-        let outcome = find(image, filter).and_then(|meant| {
-            super::check_record_count(decided.records.len() + meant.len())?;
-            let fresh = meant.iter().filter(|(id, _)| gone.insert(*id)).map(|(id, _)| *id).collect::<Vec<_>>();
+        let outcome = find(image, filter).and_then(|matching| {
+            super::check_record_count(decided.records.len() + matching.len())?;
+            let fresh = matching.iter().filter(|(id, _)| gone.insert(*id)).map(|(id, _)| *id).collect::<Vec<_>>();
             let record = |id| RemoveAccessControlEntryRecord { id, ..RemoveAccessControlEntryRecord::default() }.into();
             decided.records.extend(fresh.into_iter().map(record));
-            Ok(meant.into_iter().map(|(_, entry)| entry.clone()).collect())
+            Ok(matching.into_iter().map(|(_, entry)| entry.clone()).collect())
         });
         decided.answer.push(outcome);
     }

@@ -92,15 +92,15 @@ fn alter(
             return Err(ApiError::new(KafkaError::InvalidRequest, format!("config {key} is in the request twice")));
         }
         let current = before.get(key).map(String::as_str);
-        let list = || ConfigDefs::of(wanted.resource.resource_type);
+        let config_defs = || ConfigDefs::of(wanted.resource.resource_type);
         let value = match op {
             ConfigOp::Set(value) => Some(value.clone()),
             ConfigOp::Delete => None,
             ConfigOp::Append(values) => {
-                list().map(|defs| defs.append(key, current, values)).transpose().map_err(invalid)?
+                config_defs().map(|defs| defs.append(key, current, values)).transpose().map_err(invalid)?
             }
             ConfigOp::Subtract(values) => {
-                list().map(|defs| defs.subtract(key, current, values)).transpose().map_err(invalid)?
+                config_defs().map(|defs| defs.subtract(key, current, values)).transpose().map_err(invalid)?
             }
         };
         change(key, value, &mut after);
@@ -158,6 +158,7 @@ fn check_topic(
             let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
             return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
+        // Only brokers before Kafka 3.0 still obey `message.format.version`.
         let is_obeyed = defaults.newest_message_format.is_some_and(ProtocolVersion::is_before_3_0);
         if is_obeyed
             && let Some(format) = format
@@ -173,7 +174,8 @@ fn check_topic(
     check_for_target(defaults.target, ConfigResourceType::Topic, before, after)
 }
 
-/// Only new values are refused, so that a topic with an old one can still be changed.
+/// Refuses values that the target release does not accept. Only new values are checked, so that a topic or broker that
+/// already has such a value can still be changed.
 fn check_for_target(
     target: TargetRelease,
     kind: ConfigResourceType,
@@ -198,7 +200,7 @@ fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, ApiError> {
     let name = &resource.name;
     let invalid = |why: String| Err(ApiError::new(KafkaError::InvalidRequest, why));
     match resource.resource_type {
-        // Some old scripts use it for all topics.
+        // Some old scripts use an empty name to mean all topics.
         ConfigResourceType::Topic if name.is_empty() => {
             invalid("the topic name is empty: to change all topics, set the default config of all brokers".to_owned())
         }

@@ -1,13 +1,14 @@
 //! Changes of the ISR that a leader asks for (`ReplicationControlManager.alterPartition`).
 //!
-//! After some refusals a leader asks for nothing more until it gets the partition's state again, and one without migration settings only
-//! takes a state with a new leader epoch. So these refusals raise the epoch (`Partition.handleAlterPartitionError`):
+//! After some refusals a leader requests no more changes until it gets the partition's state again. A leader without
+//! migration settings accepts that state only with a new leader epoch. So for such a leader these refusals also raise
+//! the leader epoch (`Partition.handleAlterPartitionError`):
 //!
 //! | refusal | when it happens | who stops asking |
 //! | --- | --- | --- |
 //! | INVALID_UPDATE_VERSION | its last change was written, and the answer was lost | every release |
 //! | INELIGIBLE_REPLICA | a restarted broker fetches before it is unfenced | 2.8 to 3.1, which send version 0 |
-//! | FENCED_LEADER_EPOCH | it got a new epoch while its request was under way, and has queued the same change again | 2.8, which takes the answer for that of the second request, and drops that one |
+//! | FENCED_LEADER_EPOCH | it got a new epoch while its request was under way, and has queued the same change again | 2.8, which mistakes the answer for the answer to the queued request, and drops that request |
 
 use std::collections::BTreeMap;
 
@@ -42,8 +43,8 @@ pub type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
 /// Decides about all partitions in a leader's request, which has this `version`.
 ///
 /// # Errors
-/// STALE_BROKER_EPOCH: the broker is not registered with this epoch. NOT_CONTROLLER: it knows a newer state, and would not ask again
-/// if only a partition were refused.
+/// STALE_BROKER_EPOCH: the broker is not registered with this epoch. NOT_CONTROLLER: in version 0, the leader knows a
+/// newer state than this controller. The whole request fails, because it would not ask again if only one partition did.
 pub fn alter_partitions(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
@@ -61,7 +62,7 @@ pub fn alter_partitions(
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for (place, wanted) in wanted {
         let decision = find_current(image, &changed, *place)
-            .and_then(|now| decide_change(fitness, broker, *place, now, wanted, version));
+            .and_then(|current| decide_change(fitness, broker, *place, current, wanted, version));
         let outcome = match decision {
             Ok(IsrDecision { record: None, then, .. }) => Ok(then),
             Ok(IsrDecision { record: Some(record), then, error }) => {
@@ -107,19 +108,21 @@ fn decide_change(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
     wanted: &IsrChange,
     version: i16,
 ) -> Result<IsrDecision, KafkaError> {
     let image = fitness.image;
-    if let Err(error) = check(fitness, broker, now, wanted) {
+    if let Err(error) = check(fitness, broker, current, wanted) {
         let stops_asking = match error {
             KafkaError::InvalidUpdateVersion => true,
             KafkaError::IneligibleReplica => version == 0,
-            KafkaError::FencedLeaderEpoch => version == 0 && now.leader == Some(broker) && !has_isr(now, wanted),
+            KafkaError::FencedLeaderEpoch => {
+                version == 0 && current.leader == Some(broker) && !has_isr(current, wanted)
+            }
             _ => false,
         };
-        if !(stops_asking && needs_new_epoch(image, now)) {
+        if !(stops_asking && needs_new_epoch(image, current)) {
             return Err(error);
         }
         let record = PartitionChangeRecord {
@@ -128,27 +131,29 @@ fn decide_change(
             leader: broker,
             ..Default::default()
         };
-        let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+        let then = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
         return Ok(IsrDecision { record: Some(record), then, error: Some(KafkaError::FencedLeaderEpoch) });
     }
 
-    let fitness = fitness.of_partition(now);
-    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
+    let fitness = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &fitness);
     change.isr = wanted.isr.iter().map(|(id, _)| *id).collect();
     change.recovery = wanted.recovery;
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
-    let Some(record) = change.build() else { return Ok(IsrDecision { record: None, then: now.clone(), error: None }) };
-    let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+    let Some(record) = change.build() else {
+        return Ok(IsrDecision { record: None, then: current.clone(), error: None });
+    };
+    let then = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
     // A reassignment has finished and removed the leader.
-    let error = (then.leader != now.leader).then_some(KafkaError::NewLeaderElected);
+    let error = (then.leader != current.leader).then_some(KafkaError::NewLeaderElected);
     Ok(IsrDecision { record: Some(record), then, error })
 }
 
-fn has_isr(now: &PartitionRegistration, wanted: &IsrChange) -> bool {
-    wanted.isr.len() == now.isr.len() && wanted.isr.iter().all(|(id, _)| now.isr.contains(id))
+fn has_isr(current: &PartitionRegistration, wanted: &IsrChange) -> bool {
+    wanted.isr.len() == current.isr.len() && wanted.isr.iter().all(|(id, _)| current.isr.contains(id))
 }
 
-/// The error as a leader that sends this version knows it. Version 2 has added three (KIP-841).
+/// Replaces the three errors that version 2 has added (KIP-841) with errors that an older leader knows.
 fn map_error_for_version(error: KafkaError, version: i16) -> KafkaError {
     match error {
         KafkaError::IneligibleReplica if version < 2 => KafkaError::OperationNotAttempted,
@@ -161,42 +166,42 @@ fn map_error_for_version(error: KafkaError, version: i16) -> KafkaError {
 fn check(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
     wanted: &IsrChange,
 ) -> Result<(), KafkaError> {
     // The leader knows a newer epoch than this controller, so another controller is active.
-    if wanted.leader_epoch > now.leader_epoch || wanted.partition_epoch > now.partition_epoch {
+    if wanted.leader_epoch > current.leader_epoch || wanted.partition_epoch > current.partition_epoch {
         return Err(KafkaError::NotController);
     }
-    if wanted.leader_epoch < now.leader_epoch {
+    if wanted.leader_epoch < current.leader_epoch {
         return Err(KafkaError::FencedLeaderEpoch);
     }
-    if now.leader != Some(broker) {
+    if current.leader != Some(broker) {
         return Err(KafkaError::InvalidRequest);
     }
-    if wanted.partition_epoch < now.partition_epoch {
+    if wanted.partition_epoch < current.partition_epoch {
         return Err(KafkaError::InvalidUpdateVersion);
     }
 
     let recovering = wanted.recovery == LeaderRecoveryState::Recovering;
     let mut ids: Vec<NodeId> = wanted.isr.iter().map(|(id, _)| *id).collect();
-    let replicas_only = ids.iter().all(|id| now.replicas.contains(id));
+    let replicas_only = ids.iter().all(|id| current.replicas.contains(id));
     let alone = ids.len() == 1;
     ids.sort_unstable();
     let distinct = ids.windows(2).all(|two| two[0] != two[1]);
-    let recovers_again = recovering && now.leader_recovery_state == LeaderRecoveryState::Recovered;
+    let recovers_again = recovering && current.leader_recovery_state == LeaderRecoveryState::Recovered;
     let is_valid_isr = replicas_only && distinct && ids.contains(&broker);
     let recovers_with_followers = recovering && !alone;
     if !is_valid_isr || recovers_again || recovers_with_followers {
         return Err(KafkaError::InvalidRequest);
     }
 
-    let of_partition = fitness.of_partition(now);
+    let of_partition = fitness.of_partition(current);
     let eligible = |(id, epoch): &(NodeId, Option<BrokerEpoch>)| {
         let registered = fitness.image.cluster().broker(*id);
         let same_process = registered.is_some_and(|registered| epoch.is_none_or(|epoch| epoch == registered.epoch));
-        // A replica that was in sync may remain as long as it may stay at all.
-        let may_remain = || now.isr.contains(id) && of_partition.may_stay(*id);
+        // A replica that is already in the ISR need only be fit to stay, not fit to lead.
+        let may_remain = || current.isr.contains(id) && of_partition.may_stay(*id);
         same_process && (of_partition.may_lead(*id) || may_remain())
     };
     if wanted.isr.iter().all(eligible) { Ok(()) } else { Err(KafkaError::IneligibleReplica) }

@@ -41,12 +41,12 @@ pub fn assign_directories(
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(places.len()));
     for (directory, place) in places {
-        let change =
-            find_current(image, &changed, *place).and_then(|now| move_replica(image, *place, now, broker, *directory));
+        let change = find_current(image, &changed, *place)
+            .and_then(|current| move_replica(image, *place, current, broker, *directory));
         let outcome = match change {
-            Ok(Some((record, then))) => {
+            Ok(Some((record, updated))) => {
                 decided.records.push(record.into());
-                changed.insert(*place, then);
+                changed.insert(*place, updated);
                 Ok(())
             }
             Ok(None) => Ok(()),
@@ -55,11 +55,12 @@ pub fn assign_directories(
         decided.answer.push(outcome);
     }
 
-    let elected = changed.iter().filter_map(|(place, now)| {
+    let elected = changed.iter().filter_map(|(place, current)| {
         let before = image.topics().partition(place.topic_id, place.partition)?;
-        // A new, empty replica reports its directory too, and must not become the leader for that.
+        // A new, empty replica reports its directory too, and that must not win it an unclean election.
         let has_returned = !fitness.of_partition(before).may_lead(broker);
-        decide_election(fitness, unclean, *place, now).filter(|change| has_returned || !revives_uncleanly(now, change))
+        decide_election(fitness, unclean, *place, current)
+            .filter(|change| has_returned || !revives_uncleanly(current, change))
     });
     decided.records.extend(elected.map(MetadataRecord::from));
     Ok(decided)
@@ -69,20 +70,20 @@ pub fn assign_directories(
 fn move_replica(
     image: &MetadataImage,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
     broker: NodeId,
     directory: DirectoryId,
 ) -> Result<Option<(PartitionChangeRecord, PartitionRegistration)>, KafkaError> {
-    let replica = now.replicas.iter().position(|id| *id == broker).ok_or(KafkaError::NotLeaderOrFollower)?;
-    let mut directories = now.directories_per_replica();
+    let replica = current.replicas.iter().position(|id| *id == broker).ok_or(KafkaError::NotLeaderOrFollower)?;
+    let mut directories = current.directories_per_replica();
     match directories.get_mut(replica) {
         Some(present) if *present != directory => *present = directory,
         _ => return Ok(None),
     }
 
-    let leader = match now.leader {
+    let leader = match current.leader {
         // The partition epoch goes up, and a leader that does not learn of it could no longer change the ISR.
-        Some(leader) if needs_new_epoch(image, now) => leader,
+        Some(leader) if needs_new_epoch(image, current) => leader,
         _ => NO_LEADER_CHANGE,
     };
     let record = PartitionChangeRecord {
@@ -92,8 +93,8 @@ fn move_replica(
         leader,
         ..PartitionChangeRecord::default()
     };
-    let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
-    Ok(Some((record, then)))
+    let updated = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+    Ok(Some((record, updated)))
 }
 
 #[cfg(test)]

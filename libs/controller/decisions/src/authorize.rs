@@ -116,24 +116,24 @@ impl AclAuthorizer {
             concerns_principal && (*entry.host == *host || &*entry.host == WILDCARD)
         };
 
-        let mut found = false;
+        let mut has_any_entry = false;
         let mut allowed = false;
         for pattern in matching_patterns(acls, action) {
             for (_, entry) in acls.entries_for_pattern(pattern) {
-                found = true;
+                has_any_entry = true;
                 let Some(operation) = Operation::from_code(entry.operation) else { continue };
                 match PermissionType::from_code(entry.permission_type) {
                     Some(PermissionType::Deny) if concerns(entry) && is_denied_by(action.operation, operation) => {
                         return false;
                     }
-                    Some(PermissionType::Allow) if concerns(entry) => {
-                        allowed |= is_allowed_by(action.operation, operation);
+                    Some(PermissionType::Allow) if concerns(entry) && is_allowed_by(action.operation, operation) => {
+                        allowed = true;
                     }
                     _ => {}
                 }
             }
         }
-        allowed || !found && self.allow_everyone_if_no_acl_found
+        allowed || (!has_any_entry && self.allow_everyone_if_no_acl_found)
     }
 }
 

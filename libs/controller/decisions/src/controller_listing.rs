@@ -1,7 +1,9 @@
-//! Makes brokers in KRaft mode list the active controller, for as long as those without migration settings do.
+//! Makes brokers in KRaft mode list the active controller in their Metadata responses, for as long as brokers without
+//! migration settings list it.
 //!
-//! A client asks any broker for the metadata, and drops its connection to a node that the answer lacks, with the requests on it.
-//! So both kinds of brokers must list the same nodes, and those in KRaft mode list what is registered in the log.
+//! A client asks any broker for the metadata. If the response lacks a node, the client drops its connection to that
+//! node, with the requests in flight. So both kinds of brokers must list the same nodes. Brokers in KRaft mode list
+//! what is registered in the log, so the controller is registered there like a broker.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +12,13 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, LISTED_CONTROLLER_EPOCH, ListenerEndpoint, MetadataImage};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
 
-/// The records after which the log lists no other controller than `active`, and that one only while brokers of both kinds are there.
-/// `relays` are its addresses by the name of the brokers' listener; empty if it does not stand among the brokers.
+/// The records that make the log list controller `active` while the cluster has brokers of both kinds, and no other
+/// controller at any time. `relays` has its addresses by the name of the brokers' listener; it is empty if the
+/// controller has no relay listeners.
 ///
-/// At other listeners it is not listed, although brokers in ZooKeeper mode name a broker's address for it there: clients that check a
-/// node's id (KIP-1242) could then never finish a request that goes to all brokers.
+/// The controller is listed only at those listeners. At the others, brokers in ZooKeeper mode give a broker's address
+/// for it. We don't copy that, because clients that check a node's id (KIP-1242) could then never finish a request that
+/// goes to all brokers.
 pub fn list_controller(
     image: &MetadataImage,
     active: NodeId,

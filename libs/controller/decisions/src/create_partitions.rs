@@ -48,10 +48,10 @@ fn grow(
         return refuse(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}"));
     };
 
-    // The partition numbers of a sound topic have no gaps; in any case the highest one counts.
+    // Partition numbers should have no gaps. If they do, continue after the highest one.
     let next = image.topics().partitions(topic_id).map(|(id, _)| id.0.saturating_add(1)).max().unwrap_or(0);
     let first = image.topics().partitions(topic_id).next();
-    let count = first.map_or(1, |(_, first)| first.replicas.len());
+    let replication_factor = first.map_or(1, |(_, first)| first.replicas.len());
     if growth.total <= next {
         let why = format!(
             "topic {name} has {next} partitions, which can't be changed to {}: the number can only grow",
@@ -72,11 +72,12 @@ fn grow(
             let assignments: Vec<_> = numbered
                 .map(|(partition, replicas)| ManualAssignment { partition, replicas: replicas.clone() })
                 .collect();
-            assignment::check_consecutive(image, &assignments, next, Some(count))?
+            assignment::check_consecutive(image, &assignments, next, Some(replication_factor))?
         }
         None => {
             let start = start_index(topic_id);
-            let placed = (next..growth.total).map(|number| placer.place(PartitionId(number), start, count));
+            let placed =
+                (next..growth.total).map(|number| placer.place(PartitionId(number), start, replication_factor));
             placed.collect::<Result<_, _>>()?
         }
     };

@@ -55,7 +55,7 @@ impl Default for TopicDefaults {
 }
 
 impl TopicDefaults {
-    /// The configs of a topic without its own.
+    /// The configs that a topic has if it sets none of its own.
     pub fn inherited<'a>(&'a self, image: &'a MetadataImage) -> InheritedConfigs<'a> {
         InheritedConfigs::of(image, self.controller, &self.configs)
     }
@@ -94,8 +94,8 @@ pub struct CreatedTopic {
 /// The result for each topic, in the order of the request.
 pub type TopicCreationResults = Vec<Result<CreatedTopic, ApiError>>;
 
-/// Decides about all topics of a request. A refused one does not affect the others. `check_name` knows the names that brokers
-/// still have.
+/// Decides about all topics of a request. A refused one does not affect the others. `check_name` refuses the names of
+/// deleted topics that a broker may still serve.
 pub fn create_topics(
     fitness: &ClusterFitness<'_>,
     defaults: &TopicDefaults,

@@ -32,16 +32,16 @@ pub fn elect_leaders(
     partitions: Option<&[(String, PartitionId)]>,
 ) -> ControllerResult<Vec<ElectionResult>> {
     let mut decided = ControllerResult::answer(Vec::new());
-    let mut elect = |topic: &str, partition: PartitionId, all: bool| {
+    let mut elect = |topic: &str, partition: PartitionId, is_scanning_all: bool| {
         let change = find(fitness, topic, partition)
-            .and_then(|(place, now)| elect_partition_leader(fitness, wanted, place, now));
+            .and_then(|(place, current)| elect_partition_leader(fitness, wanted, place, current));
         let change = change.and_then(|record| super::check_record_count(decided.records.len() + 1).map(|()| record));
         let outcome = match change {
             Ok(record) => {
                 decided.records.push(record.into());
                 Ok(())
             }
-            Err(refused) if all && refused.error == KafkaError::ElectionNotNeeded => return,
+            Err(refused) if is_scanning_all && refused.error == KafkaError::ElectionNotNeeded => return,
             Err(refused) => Err(refused),
         };
         decided.answer.push((topic.to_owned(), partition, outcome));
@@ -74,12 +74,14 @@ pub fn rebalance_leaders(
 ) -> Vec<MetadataRecord> {
     let has_threshold = fitness.image.zk_migration_state() == ZkMigrationState::Migration;
     let mut by_preferred: BTreeMap<NodeId, (i64, Vec<_>)> = BTreeMap::new();
-    for (place, now) in fitness.image.topics().all_partitions() {
-        let Some(preferred) = now.replicas.first().copied().filter(|id| !unreachable.contains(id)) else { continue };
+    for (place, current) in fitness.image.topics().all_partitions() {
+        let Some(preferred) = current.replicas.first().copied().filter(|id| !unreachable.contains(id)) else {
+            continue;
+        };
         let (count, led_by_others) = by_preferred.entry(preferred).or_default();
         *count += 1;
-        if now.leader != Some(preferred) {
-            led_by_others.push((place, now));
+        if current.leader != Some(preferred) {
+            led_by_others.push((place, current));
         }
     }
     let imbalanced = by_preferred.into_values().filter(|(count, led_by_others)| {
@@ -87,22 +89,22 @@ pub fn rebalance_leaders(
         !has_threshold || lost.saturating_mul(100) > count * i64::from(imbalance_percent)
     });
     let partitions = imbalanced.flat_map(|(_, led_by_others)| led_by_others);
-    let changes =
-        partitions.filter_map(|(place, now)| elect_partition_leader(fitness, ElectionType::Preferred, place, now).ok());
+    let changes = partitions
+        .filter_map(|(place, current)| elect_partition_leader(fitness, ElectionType::Preferred, place, current).ok());
     changes.map(MetadataRecord::from).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
-/// Makes `broker` the leader of these partitions, as far as it is in sync there, and may lead. There are no more records than fit
-/// into a batch.
+/// Makes `broker` the leader of those of these partitions for which it is in sync and may lead. Returns at most as many
+/// records as fit into one batch.
 pub fn return_partitions(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     partitions: &[TopicPartition],
 ) -> Vec<MetadataRecord> {
     let change = |place: &TopicPartition| {
-        let now = fitness.image.topics().partition(place.topic_id, place.partition)?;
-        let may_lead = now.isr.contains(&broker) && fitness.of_partition(now).may_lead(broker);
-        if !may_lead || now.leader == Some(broker) {
+        let current = fitness.image.topics().partition(place.topic_id, place.partition)?;
+        let may_lead = current.isr.contains(&broker) && fitness.of_partition(current).may_lead(broker);
+        if !may_lead || current.leader == Some(broker) {
             return None;
         }
         let record = PartitionChangeRecord {
@@ -120,24 +122,24 @@ fn elect_partition_leader(
     fitness: &ClusterFitness<'_>,
     wanted: ElectionType,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
 ) -> Result<PartitionChangeRecord, ApiError> {
-    let preferred = now.replicas.first().copied();
+    let preferred = current.replicas.first().copied();
     let needless = match wanted {
-        ElectionType::Preferred => now.leader.is_some() && now.leader == preferred,
-        ElectionType::Unclean => now.leader.is_some(),
+        ElectionType::Preferred => current.leader.is_some() && current.leader == preferred,
+        ElectionType::Unclean => current.leader.is_some(),
     };
     if needless {
         return Err(ApiError::new(KafkaError::ElectionNotNeeded, "this partition already has such a leader"));
     }
 
     let image = fitness.image;
-    let fitness = fitness.of_partition(now);
-    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
+    let fitness = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &fitness);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     match wanted {
         ElectionType::Preferred => {
-            let able = preferred.filter(|id| now.isr.contains(id) && fitness.may_lead(*id));
+            let able = preferred.filter(|id| current.isr.contains(id) && fitness.may_lead(*id));
             if able.is_none() {
                 let why = "the preferred leader is not in sync, or its broker is down";
                 return Err(ApiError::new(KafkaError::PreferredLeaderNotAvailable, why));

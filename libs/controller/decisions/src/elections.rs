@@ -79,7 +79,7 @@ impl BrokerFitness for ClusterFitness<'_> {
 }
 
 impl<'a> ClusterFitness<'a> {
-    /// The same for one partition: a replica in a failed log directory counts like one on a dead broker (KIP-858,
+    /// The fitness for one partition: a replica in a failed log directory counts like one on a dead broker (KIP-858,
     /// `ClusterControlManager.hasOnlineDir`).
     pub(crate) fn of_partition(self, now: &'a PartitionRegistration) -> PartitionFitness<'a> {
         PartitionFitness { cluster: self, now }
@@ -112,8 +112,10 @@ fn is_online(directory: DirectoryId, reported: &[DirectoryId]) -> bool {
     }
 }
 
-/// Most partitions need no change. To find that out for a million of them whenever a broker comes or goes, each broker
-/// is examined only once: this has the brokers that may stay, with the directories that they have reported.
+/// The brokers that may stay leaders and in ISRs, with the directories that they have reported.
+///
+/// Most partitions need no change when a broker comes or goes. With this map, a million of them can be checked while
+/// each broker is examined only once.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct StableBrokers(BTreeMap<NodeId, Vec<DirectoryId>>);
 
@@ -129,13 +131,15 @@ impl StableBrokers {
     }
 
     /// Whether the leader and the whole ISR may stay, and no reassignment could be waiting for its end.
-    fn is_settled(&self, now: &PartitionRegistration) -> bool {
+    fn is_settled(&self, current: &PartitionRegistration) -> bool {
         let stays = |id: &NodeId| {
             let Some(reported) = self.0.get(id) else { return false };
-            let place = now.replicas.iter().position(|replica| replica == id);
-            place.and_then(|place| now.directories.get(place)).is_none_or(|directory| is_online(*directory, reported))
+            let place = current.replicas.iter().position(|replica| replica == id);
+            place
+                .and_then(|place| current.directories.get(place))
+                .is_none_or(|directory| is_online(*directory, reported))
         };
-        now.leader.as_ref().is_some_and(stays) && now.isr.iter().all(stays) && !now.is_being_reassigned()
+        current.leader.as_ref().is_some_and(stays) && current.isr.iter().all(stays) && !current.is_being_reassigned()
     }
 }
 
@@ -158,8 +162,8 @@ impl BrokerFitness for PartitionFitness<'_> {
 }
 
 /// Whether the leader of this partition has no migration settings, so that it only reacts to new leader epochs.
-pub(super) fn needs_new_epoch(image: &MetadataImage, now: &PartitionRegistration) -> bool {
-    let leader = now.leader.and_then(|id| image.cluster().broker(id));
+pub(super) fn needs_new_epoch(image: &MetadataImage, current: &PartitionRegistration) -> bool {
+    let leader = current.leader.and_then(|id| image.cluster().broker(id));
     leader.is_some_and(|leader| watched_czxid(leader.incarnation_id).is_some())
 }
 
@@ -222,7 +226,7 @@ impl ElectionScanner {
     pub fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
         let topics = fitness.image.topics();
         let staying = StableBrokers::of(fitness);
-        let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
+        let state_of = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
         let brokers_have_changed = staying != self.staying || electable != self.electable;
         let config_may_have_changed =
@@ -234,10 +238,10 @@ impl ElectionScanner {
         match self.last_image.replace(fitness.image.clone()) {
             Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
                 self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
-                self.unsettled.retain(|place| now(place).is_some_and(|now| !staying.is_settled(now)));
+                self.unsettled.retain(|place| state_of(place).is_some_and(|current| !staying.is_settled(current)));
             }
             _ => {
-                let unsettled = topics.all_partitions().filter(|(_, now)| !staying.is_settled(now));
+                let unsettled = topics.all_partitions().filter(|(_, current)| !staying.is_settled(current));
                 self.unsettled = unsettled.map(|(place, _)| place).collect();
             }
         }
@@ -245,9 +249,9 @@ impl ElectionScanner {
         self.electable = electable;
 
         let due = self.unsettled.iter().filter_map(|place| {
-            let now = now(place)?;
-            let change = decide_election(fitness, unclean, *place, now)?;
-            if !self.reconsiders_leaderless && revives_uncleanly(now, &change) {
+            let current = state_of(place)?;
+            let change = decide_election(fitness, unclean, *place, current)?;
+            if !self.reconsiders_leaderless && revives_uncleanly(current, &change) {
                 return None;
             }
             Some(change)
@@ -260,26 +264,26 @@ impl ElectionScanner {
     }
 }
 
-/// Whether `change` gives a partition without a leader one that is not in sync.
-pub(super) fn revives_uncleanly(now: &PartitionRegistration, change: &PartitionChangeRecord) -> bool {
-    now.leader.is_none() && now.replicas.contains(&change.leader) && !now.isr.contains(&change.leader)
+/// Whether `change` gives a leaderless partition a leader that is not in sync.
+pub(super) fn revives_uncleanly(current: &PartitionRegistration, change: &PartitionChangeRecord) -> bool {
+    current.leader.is_none() && current.replicas.contains(&change.leader) && !current.isr.contains(&change.leader)
 }
 
-/// The change that is due in one partition, whose current state is `now`.
+/// The change that is due in one partition, whose current state is `current`.
 pub(crate) fn decide_election(
     fitness: &ClusterFitness<'_>,
     unclean: bool,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
 ) -> Option<PartitionChangeRecord> {
     let image = fitness.image;
-    let fitness = fitness.of_partition(now);
-    let settled =
-        now.leader.is_some_and(|leader| fitness.may_stay(leader)) && now.isr.iter().all(|id| fitness.may_stay(*id));
-    if settled && !now.is_being_reassigned() {
+    let fitness = fitness.of_partition(current);
+    let settled = current.leader.is_some_and(|leader| fitness.may_stay(leader))
+        && current.isr.iter().all(|id| fitness.may_stay(*id));
+    if settled && !current.is_being_reassigned() {
         return None;
     }
-    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
+    let mut change = PartitionChangeBuilder::of(place, current, &fitness);
     change.isr.retain(|id| fitness.may_stay(*id));
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     if change.isr.is_empty() && allows_unclean(image, place, unclean) {

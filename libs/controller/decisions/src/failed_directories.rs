@@ -3,7 +3,7 @@
 //! Kafka's controller in ZooKeeper mode keeps them in memory (`ControllerContext.replicasOnOfflineDirs`). Here the log has
 //! them as [`DirectoryId::LOST`], as for a broker in KRaft mode (KIP-858), so that elections and every later leader know.
 //!
-//! | the broker's answer for the replica | in the log | then |
+//! | the broker's answer for the replica | in the log | result |
 //! | --- | --- | --- |
 //! | KAFKA_STORAGE_ERROR | not lost | lost: it leaves the ISR unless it is the last member, and is not elected |
 //! | no such error, in an answer for all its replicas | lost | it works again, as after a restart with a new disk |
@@ -78,7 +78,10 @@ fn still_assigned(
     offline: &OfflineReplicas,
 ) -> impl Iterator<Item = TopicPartition> {
     offline.partitions.iter().copied().filter(move |place| {
-        image.topics().partition(place.topic_id, place.partition).is_some_and(|now| now.replicas.contains(&broker))
+        image
+            .topics()
+            .partition(place.topic_id, place.partition)
+            .is_some_and(|current| current.replicas.contains(&broker))
     })
 }
 

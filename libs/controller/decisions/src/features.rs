@@ -1,5 +1,5 @@
 //! Finalized features (KIP-584, `FeatureControlManager`). A cluster of Kafka 3.9 has one, `metadata.version`. It can
-//! only be upgraded, and not during a migration, which the gate enforces (`migration::gate`).
+//! only be upgraded, and not during a migration, which `migration::gate` enforces.
 
 use std::collections::BTreeMap;
 
@@ -77,13 +77,13 @@ fn check(
         return refuse(format!("level {level} is not supported by this controller, only {supported}"));
     };
 
-    let now = image.metadata_version_or_lowest();
+    let current = image.metadata_version_or_lowest();
     match direction {
         None => return refuse("neither an upgrade nor a downgrade was requested".to_owned()),
         // An upgrade can't be undone, so it must not happen by mistake.
-        Some(UpgradeType::Down) if version > now => {
+        Some(UpgradeType::Down) if version > current => {
             return refuse(format!(
-                "metadata.version is {now}: {version} would be an upgrade, but a downgrade was requested"
+                "metadata.version is {current}: {version} would be an upgrade, but a downgrade was requested"
             ));
         }
         _ => {}
@@ -91,9 +91,9 @@ fn check(
     if matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration) {
         return refuse("metadata.version can't change during the migration: finalize first".to_owned());
     }
-    if version < now {
+    if version < current {
         return refuse(format!(
-            "metadata.version is {now} and can't be downgraded: metadata that {version} does not support would be lost"
+            "metadata.version is {current} and can't be downgraded: metadata that {version} does not support would be lost"
         ));
     }
 
@@ -103,7 +103,7 @@ fn check(
             return refuse(format!("broker {id} does not support {version}: upgrade it first"));
         }
     }
-    if version == now {
+    if version == current {
         return Ok(false);
     }
     // A controller that can't read the records would drop out of the quorum.

@@ -23,8 +23,8 @@ pub fn charge_nothing(_partitions: usize) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The clients that share a quota: those of a user, those with a client id, or those with both. An empty field does not
-/// matter.
+/// The clients that share a quota: those of a user, those with a client id, or those with both. An empty field matches
+/// every client.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuotaSharers {
     /// The user's name.
@@ -43,20 +43,21 @@ pub fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Opti
     let named_client = (CLIENT, Some(client_id));
     let any_client = (CLIENT, None);
 
-    let both = (user, client_id);
-    let of_user = (user, "");
-    let of_client = ("", client_id);
+    let per_user_and_client = (user, client_id);
+    let per_user = (user, "");
+    let per_client = ("", client_id);
 
+    // Kafka's order of precedence. Each level has a quota entity, and the user and client id that share its quota.
     type Level<'a> = (&'a [EntityComponent<'a>], (&'a str, &'a str));
     let levels: [Level<'_>; 8] = [
-        (&[named_user, named_client], both),
-        (&[named_user, any_client], both),
-        (&[named_user], of_user),
-        (&[any_user, named_client], both),
-        (&[any_user, any_client], both),
-        (&[any_user], of_user),
-        (&[named_client], of_client),
-        (&[any_client], of_client),
+        (&[named_user, named_client], per_user_and_client),
+        (&[named_user, any_client], per_user_and_client),
+        (&[named_user], per_user),
+        (&[any_user, named_client], per_user_and_client),
+        (&[any_user, any_client], per_user_and_client),
+        (&[any_user], per_user),
+        (&[named_client], per_client),
+        (&[any_client], per_client),
     ];
 
     levels.into_iter().find_map(|(entity, (user, client_id))| {

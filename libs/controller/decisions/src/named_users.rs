@@ -1,12 +1,14 @@
-//! Whom a controller serves if rights or names are decided by a Java class, which it can't run.
+//! Authorizes requests if the brokers use a custom authorizer or principal builder. A controller can't run those Java
+//! classes, so it serves only the users that the operator has named.
 //!
-//! | the brokers have | a request that a broker forwards | a request at a relay |
+//! | the brokers have | a request that a broker forwards is judged by | a request at a relay is judged by |
 //! | --- | --- | --- |
-//! | Kafka's classes | the access control entries | the same |
-//! | another principal builder | the access control entries, for the name that it has built | named users, as `Login:NAME` |
-//! | another authorizer | named users | named users |
+//! | Kafka's classes | the ACLs | the ACLs |
+//! | a custom principal builder | the ACLs, for the principal that the builder has made | the named users, as `Login:NAME` |
+//! | a custom authorizer | the named users | the named users |
 //!
-//! `super.users` and `allow.everyone.if.no.acl.found` are ignored then, because another authorizer may not read them.
+//! Where the named users decide, `super.users` and `allow.everyone.if.no.acl.found` are ignored, because a custom
+//! authorizer may not read them.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +19,7 @@ use super::authorize::{AclAction, Operation, ResourceType};
 /// The topics that a broker in KRaft mode creates in its own name.
 const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
-/// The users that the operator vouches for. The default, without any class, decides nothing.
+/// The users that the operator vouches for. With Kafka's own classes they play no part.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NamedUsers {
     /// Whether `authorizer.class.name` is not one of Kafka's.
@@ -29,7 +31,7 @@ pub struct NamedUsers {
 }
 
 impl NamedUsers {
-    /// Whether only a Java class could say what `who` may do.
+    /// Whether these lists decide what `who` may do, because otherwise only a custom Java class could.
     pub fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
         self.has_foreign_authorizer || who.kind == LOGIN_PRINCIPAL_TYPE
     }
@@ -48,7 +50,7 @@ impl NamedUsers {
     }
 }
 
-/// The principal of a client that has logged in as `who` at a listener with a principal builder.
+/// The principal `Login:NAME` for a client that has logged in as `who` at a listener with a custom principal builder.
 pub fn as_login(who: &KafkaPrincipal) -> KafkaPrincipal {
     KafkaPrincipal { kind: LOGIN_PRINCIPAL_TYPE.to_owned(), name: who.name.clone() }
 }

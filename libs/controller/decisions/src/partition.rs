@@ -77,7 +77,7 @@ pub(crate) struct PartitionChangeBuilder<'a> {
 }
 
 impl<'a> PartitionChangeBuilder<'a> {
-    /// Without any change yet.
+    /// A builder that starts from the partition's current state, `now`, with nothing changed.
     pub(crate) fn of(place: TopicPartition, now: &'a PartitionRegistration, fitness: &'a dyn BrokerFitness) -> Self {
         Self {
             place,
@@ -95,7 +95,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     /// The record; `None` if nothing changes.
     pub(crate) fn build(mut self) -> Option<PartitionChangeRecord> {
-        let now = self.now;
+        let current = self.now;
         self.complete_reassignment();
         let mut record = PartitionChangeRecord {
             partition_id: self.place.partition,
@@ -104,7 +104,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         };
 
         let (leader, unclean) = self.elect();
-        if leader != now.leader {
+        if leader != current.leader {
             record.leader = leader.unwrap_or(NodeId::NONE);
             if unclean && let Some(leader) = leader {
                 self.isr = vec![leader];
@@ -112,19 +112,19 @@ impl<'a> PartitionChangeBuilder<'a> {
             }
         }
 
-        let shrinks = !self.isr.is_empty() && now.isr.iter().any(|id| !self.isr.contains(id));
-        let leaves = now.replicas.iter().any(|id| !self.replicas.contains(id));
-        let changes_replicas = self.replicas[..] != now.replicas[..];
-        let changes_adding = self.adding[..] != now.adding_replicas[..];
-        let changes_removing = self.removing[..] != now.removing_replicas[..];
+        let shrinks = !self.isr.is_empty() && current.isr.iter().any(|id| !self.isr.contains(id));
+        let removes_replica = current.replicas.iter().any(|id| !self.replicas.contains(id));
+        let changes_replicas = self.replicas[..] != current.replicas[..];
+        let changes_adding = self.adding[..] != current.adding_replicas[..];
+        let changes_removing = self.removing[..] != current.removing_replicas[..];
         let reassigned = changes_replicas || changes_adding || changes_removing;
         let raises_for_old_brokers = self.raise_epoch_for_old_brokers && (shrinks || reassigned);
-        if record.leader == NO_LEADER_CHANGE && (leaves || raises_for_old_brokers) {
+        if record.leader == NO_LEADER_CHANGE && (removes_replica || raises_for_old_brokers) {
             // The same leader, but in a new epoch.
-            record.leader = now.leader.unwrap_or(NodeId::NONE);
+            record.leader = current.leader.unwrap_or(NodeId::NONE);
         }
 
-        if !self.isr.is_empty() && self.isr[..] != now.isr[..] {
+        if !self.isr.is_empty() && self.isr[..] != current.isr[..] {
             record.isr = Some(self.isr.clone());
         }
         if changes_replicas {
@@ -139,7 +139,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         if changes_adding {
             record.adding_replicas = Some(self.adding);
         }
-        if self.recovery != now.leader_recovery_state {
+        if self.recovery != current.leader_recovery_state {
             record.leader_recovery_state = self.recovery.code();
         }
 
@@ -188,11 +188,11 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     fn directories(&self) -> Vec<DirectoryId> {
         let present = self.now.directories_per_replica();
-        let of = |id: &NodeId| {
+        let directory_of = |id: &NodeId| {
             let place = self.now.replicas.iter().position(|replica| replica == id);
             place.and_then(|place| present.get(place).copied()).unwrap_or_else(|| self.fitness.directory(*id))
         };
-        self.replicas.iter().map(of).collect()
+        self.replicas.iter().map(directory_of).collect()
     }
 }
 

@@ -70,22 +70,22 @@ fn records(image: &MetadataImage, wanted: &QuotaAlteration) -> Result<Vec<Metada
 
     let mut records = Vec::new();
     for (key, value) in seen {
-        let now = present.and_then(|present| present.get(key)).copied();
+        let current = present.and_then(|present| present.get(key)).copied();
         let Some(value) = value else {
-            if now.is_some() {
+            if current.is_some() {
                 records.push(record(&entity, key, None));
             }
             continue;
         };
         check_value(is_address, key, value)?;
-        if now != Some(QuotaValue(value)) {
+        if current != Some(QuotaValue(value)) {
             records.push(record(&entity, key, Some(value)));
         }
     }
     Ok(records)
 }
 
-/// Whether the entity is an address.
+/// Checks that the entity is valid, and returns whether it is an IP address.
 fn check_entity(wanted: &QuotaAlteration, entity: &QuotaEntity) -> Result<bool, ApiError> {
     if entity.0.len() != wanted.entity.len() {
         return invalid("an entity contains the same type twice");

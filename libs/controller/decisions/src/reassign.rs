@@ -43,17 +43,17 @@ pub fn reassign(
     for wanted in wanted {
         let outcome = (|| {
             let (place, known) = find(fitness, &wanted.topic, wanted.partition)?;
-            let now = changed.get(&place).unwrap_or(known);
+            let current = changed.get(&place).unwrap_or(known);
             let record = match &wanted.target {
-                Some(target) => begin(fitness, place, now, target)?,
-                None => cancel_reassignment(fitness, place, now, unclean)?,
+                Some(target) => begin(fitness, place, current, target)?,
+                None => cancel_reassignment(fitness, place, current, unclean)?,
             };
             super::check_record_count(decided.records.len() + 1)?;
             let Some(record) = record else { return Ok(()) };
-            let then = now
+            let updated = current
                 .merge(&record)
                 .map_err(|conflict| ApiError::new(KafkaError::UnknownServerError, conflict.to_string()))?;
-            changed.insert(place, then);
+            changed.insert(place, updated);
             decided.records.push(record.into());
             Ok(())
         })();
@@ -82,41 +82,41 @@ pub(super) fn find<'a>(
 fn begin(
     fitness: &ClusterFitness<'_>,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
     target: &[NodeId],
 ) -> Result<Option<PartitionChangeRecord>, ApiError> {
     check(fitness.image, target, None)?;
-    let online = fitness.of_partition(now);
-    let mut change = PartitionChangeBuilder::of(place, now, &online);
+    let online = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &online);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
-    change.removing = now.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
+    change.removing = current.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
     change.replicas = target.iter().chain(&change.removing).copied().collect();
     // A replica that was being added still counts as new, even if it is no longer wanted: cancelling restores the
     // original replicas.
-    let comes = |id: &NodeId| !now.replicas.contains(id) || now.adding_replicas.contains(id);
-    change.adding = change.replicas.iter().copied().filter(comes).collect();
+    let is_added = |id: &NodeId| !current.replicas.contains(id) || current.adding_replicas.contains(id);
+    change.adding = change.replicas.iter().copied().filter(is_added).collect();
     Ok(change.build())
 }
 
 fn cancel_reassignment(
     fitness: &ClusterFitness<'_>,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
     unclean: bool,
 ) -> Result<Option<PartitionChangeRecord>, ApiError> {
-    if !now.is_being_reassigned() {
+    if !current.is_being_reassigned() {
         return Err(ApiError::new(KafkaError::NoReassignmentInProgress, "this partition is not being reassigned"));
     }
 
-    let stays = |id: &NodeId| !now.adding_replicas.contains(id);
+    let stays = |id: &NodeId| !current.adding_replicas.contains(id);
     let unclean = allows_unclean(fitness.image, place, unclean);
-    let online = fitness.of_partition(now);
-    let mut change = PartitionChangeBuilder::of(place, now, &online);
+    let online = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &online);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
     change.adding = Vec::new();
     change.removing = Vec::new();
-    change.replicas = now.replicas.iter().copied().filter(stays).collect();
-    change.isr = now.isr.iter().copied().filter(stays).collect();
+    change.replicas = current.replicas.iter().copied().filter(stays).collect();
+    change.isr = current.isr.iter().copied().filter(stays).collect();
     if unclean {
         change.election = ElectionScope::Unclean;
     }

@@ -34,8 +34,8 @@ pub fn shut_down(
 
 /// The partitions that the broker leads.
 pub fn led_by(image: &MetadataImage, broker: NodeId) -> impl Iterator<Item = TopicPartition> {
-    let led = image.topics().all_partitions().filter(move |(_, now)| now.leader == Some(broker));
-    // The walk ends at the last one, and does not begin if there is none.
+    let led = image.topics().all_partitions().filter(move |(_, current)| current.leader == Some(broker));
+    // `take` ends the scan at the broker's last partition, and skips it altogether if the broker leads none.
     led.map(|(place, _)| place).take(image.topics().tally().leader_count(broker))
 }
 

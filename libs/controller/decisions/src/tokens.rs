@@ -190,15 +190,15 @@ fn find<'a>(
     settings: &TokenSettings,
     hmac: &[u8],
 ) -> Result<(&'a str, &'a DelegationToken), KafkaError> {
-    let has = |token_id: &str| settings.mac(token_id).is_some_and(|mac| mac.verify_slice(hmac).is_ok());
-    let found = image.tokens().iter().find(|(token_id, _)| has(token_id));
+    let has_this_secret = |token_id: &str| settings.mac(token_id).is_some_and(|mac| mac.verify_slice(hmac).is_ok());
+    let found = image.tokens().iter().find(|(token_id, _)| has_this_secret(token_id));
     found.map(|(token_id, token)| (&**token_id, token.as_ref())).ok_or(KafkaError::DelegationTokenNotFound)
 }
 
 fn check_owner_or_renewer(token: &DelegationToken, asker: &KafkaPrincipal) -> Result<(), KafkaError> {
     let asker = asker.to_string();
-    let may = *token.owner == *asker || token.renewers.iter().any(|renewer| **renewer == *asker);
-    if may { Ok(()) } else { Err(KafkaError::DelegationTokenOwnerMismatch) }
+    let is_allowed = *token.owner == *asker || token.renewers.iter().any(|renewer| **renewer == *asker);
+    if is_allowed { Ok(()) } else { Err(KafkaError::DelegationTokenOwnerMismatch) }
 }
 
 fn has_expired(token: &DelegationToken, now: TimestampMs) -> bool {

@@ -7,7 +7,7 @@ use kafka_common::{ApiError, KafkaError};
 use metadata_core::image::{TOPIC_NAME_LENGTH_MAX, TopicsImage};
 use metadata_core::log::METADATA_TOPIC;
 
-/// The characters that are the same in the names of metrics.
+/// The characters that can't be told apart in the names of metrics.
 const COLLIDING_CHARS: [char; 2] = ['.', '_'];
 
 /// The names of the existing topics.

@@ -8,10 +8,12 @@
 //! A leader asks only if a follower that keeps up is missing from an ISR, or one in an ISR lags
 //! (`Partition.maybeExpandIsr`, `maybeShrinkIsr`).
 //!
+//! A *prompt* is a change of metadata that gives the leader such a reason to ask:
+//!
 //! | the broker | its prompt |
 //! | --- | --- |
 //! | leads a partition that is fully in sync, and has more replicas than its `min.insync.replicas`, and more than two | one follower leaves that ISR |
-//! | leads none, or its `min.insync.replicas` is unknown | it leads a partition of a new, empty topic, whose follower is not in the ISR yet |
+//! | leads no such partition, or its `min.insync.replicas` is unknown | it gets a partition of a new, empty topic, whose follower is not in the ISR yet |
 //!
 //! No leader moves. The topic is only the second choice, because clients and monitoring can see it.
 
@@ -33,11 +35,11 @@ pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// leader at that moment would take the partition offline, and its newest messages would have no second copy.
 const IN_SYNC_MIN: usize = 2;
 
-/// Decides how to make brokers ask, by the table above. The answer has the brokers that are prompted; the others have
-/// to wait for a follower.
+/// Decides how to prompt `brokers`, by the table above. The answer has the brokers that are prompted; the others have
+/// to wait until another broker can be their follower.
 ///
-/// `brokers` have the `min.insync.replicas` that each reports for itself, if it does. Only `followers` are left out of
-/// an ISR: they must be brokers that fetch as soon as they are told to. `topic_id` must be unused.
+/// `brokers` maps each broker to the `min.insync.replicas` that it reports for itself, if any. Only `followers` are
+/// left out of an ISR, so they must be brokers that fetch as soon as they are told to. `topic_id` must be unused.
 pub fn plan_isr_prompts(
     fitness: &ClusterFitness<'_>,
     brokers: &BTreeMap<NodeId, Option<usize>>,
@@ -69,7 +71,7 @@ pub fn plan_isr_prompts(
     }
 
     let rest = brokers.keys().filter(|id| !decided.answer.contains(id));
-    // The next broker follows, so that the replicas are spread over all of them.
+    // Each leader is followed by the broker with the next id, so that the replicas are spread over all brokers.
     let follower_of = |id: NodeId| followers.range(id..).chain(followers).copied().find(|other| *other != id);
     let pairs: Vec<_> = rest.filter_map(|id| Some((*id, follower_of(*id)?))).collect();
     decided.answer.extend(pairs.iter().map(|(leader, _)| *leader));
@@ -77,33 +79,35 @@ pub fn plan_isr_prompts(
     decided
 }
 
-/// The `min.insync.replicas` of a topic at a leader that reports `of_broker`; `None` if a config can't be read. The
-/// default for all brokers counts too, because the leader may not have applied it yet.
+/// The `min.insync.replicas` of a topic, if its leader reports `of_broker` as its own setting; `None` if a config can't
+/// be parsed. The default for all brokers counts too, because the leader may not have applied it yet.
 fn min_in_sync(image: &MetadataImage, topic_id: TopicId, of_broker: usize) -> Option<usize> {
     let configured =
         |resource| image.config(&resource)?.get(MIN_INSYNC_REPLICAS).map(|value| value.trim().parse().ok());
-    let of_topic = configured(ConfigResource::topic(image.topics().name(topic_id)?.as_ref()));
-    of_topic
-        .unwrap_or_else(|| configured(ConfigResource::broker(None)).unwrap_or(Some(1)).map(|min| of_broker.max(min)))
+    if let Some(of_topic) = configured(ConfigResource::topic(image.topics().name(topic_id)?.as_ref())) {
+        return of_topic;
+    }
+    let cluster_default: usize = configured(ConfigResource::broker(None)).unwrap_or(Some(1))?;
+    Some(of_broker.max(cluster_default))
 }
 
-/// Takes one follower out of an ISR. An ISR that already lacks a replica is left alone, so that the prompts of several
-/// leaders of the quorum don't add up.
+/// Takes one follower out of an ISR. An ISR that already lacks a replica is left alone, so that it does not shrink
+/// further if the next active controller prompts the broker again.
 fn shrink_isr(
     fitness: &ClusterFitness<'_>,
     place: TopicPartition,
-    now: &PartitionRegistration,
+    current: &PartitionRegistration,
     followers: &BTreeSet<NodeId>,
 ) -> Option<MetadataRecord> {
-    if now.is_being_reassigned() || now.isr.len() < now.replicas.len() {
+    if current.is_being_reassigned() || current.isr.len() < current.replicas.len() {
         return None;
     }
-    let out = now.isr.iter().rev().find(|id| now.leader != Some(**id) && followers.contains(id))?;
-    let fitness = fitness.of_partition(now);
-    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
-    change.isr.retain(|id| id != out);
+    let removed = current.isr.iter().rev().find(|id| current.leader != Some(**id) && followers.contains(id))?;
+    let fitness = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &fitness);
+    change.isr.retain(|id| id != removed);
     change.raise_epoch_for_old_brokers = true;
-    change.build().filter(|change| now.leader == Some(change.leader)).map(MetadataRecord::from)
+    change.build().filter(|change| current.leader == Some(change.leader)).map(MetadataRecord::from)
 }
 
 /// A topic with one partition for each pair of leader and follower; nothing without a pair.
@@ -131,12 +135,13 @@ fn create_proof_topic(image: &MetadataImage, topic_id: TopicId, pairs: &[(NodeId
     records
 }
 
-/// Deletes the topics of prompts, except those in which one of the `awaited` brokers has yet to ask for its follower.
+/// Deletes the topics that were created for prompts, except those in which one of the `awaited` brokers has not yet
+/// asked to add its follower to the ISR.
 pub fn delete_proof_topics(image: &MetadataImage, awaited: &BTreeSet<NodeId>) -> ControllerResult<()> {
-    let is_awaited = |now: &PartitionRegistration| {
-        now.isr.len() < now.replicas.len() && now.leader.is_some_and(|leader| awaited.contains(&leader))
+    let is_awaited = |current: &PartitionRegistration| {
+        current.isr.len() < current.replicas.len() && current.leader.is_some_and(|leader| awaited.contains(&leader))
     };
-    let done = proof_topics(image).filter(|id| !image.topics().partitions(*id).any(|(_, now)| is_awaited(now)));
+    let done = proof_topics(image).filter(|id| !image.topics().partitions(*id).any(|(_, current)| is_awaited(current)));
     let records = done.map(|topic_id| RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into());
     ControllerResult { records: records.collect(), answer: () }
 }

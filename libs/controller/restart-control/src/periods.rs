@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The longest pause of an offset that counts as busy.
+/// An offset counts as busy if it never stands still for longer than this.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(15);
 
-/// Each period begins with a permit, and ends when the broker leads its partitions again.
+/// The start and, once it is over, the end of each restart. A restart begins with a permit, and ends when the broker
+/// leads its partitions again.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RestartPeriods(Vec<(Instant, Option<Instant>)>);
 
@@ -28,12 +29,12 @@ impl RestartPeriods {
         self.0.last().is_some_and(|(_, end)| end.is_none())
     }
 
-    /// The last one that is over.
+    /// The last restart that is over.
     pub(crate) fn last(&self) -> Option<Range<Instant>> {
         self.0.iter().rev().find_map(|(begin, end)| Some(*begin..(*end)?))
     }
 
-    /// The end of the last one, unless that is under way.
+    /// When the last restart ended; `None` while it is under way, or if there was none.
     pub(crate) fn last_end(&self) -> Option<Instant> {
         self.0.last()?.1
     }
@@ -42,7 +43,8 @@ impl RestartPeriods {
         self.0.iter().rev().any(|(begin, end)| *begin <= to && end.is_none_or(|end| from <= end))
     }
 
-    /// Whether something that has stood still since this moment was still in order when the first restart began.
+    /// Whether a restart can explain a standstill that began at `stop`: the first restart began before that, or at most
+    /// [`PAUSE_MAX`] later.
     pub(crate) fn has_any_preceded(&self, stop: Instant) -> bool {
         self.0.first().is_some_and(|(begin, _)| *begin <= stop + PAUSE_MAX)
     }

@@ -23,7 +23,7 @@ struct DirectoryObject {
     path: String,
     directory_id: String,
     replicas: usize,
-    /// `done` before, `converted` now, or `to do`.
+    /// `done` if it was converted earlier, `converted` if this run has converted it, or else `to do`.
     state: &'static str,
 }
 
@@ -37,7 +37,7 @@ struct SettingObject {
 /// The verb's outcome.
 pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome {
     let image = &plan.prepared.image;
-    let judged = &plan.checked_brokers;
+    let checked = &plan.checked_brokers;
     let counts = count_records_by_type(plan);
     let files = list_files(request, plan);
     let total: u64 = counts.values().sum();
@@ -67,22 +67,22 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
     ));
     lines.extend(format_section(
         "directories that are not in the metadata: Kafka sets them aside when it starts",
-        judged.strays.iter().cloned(),
+        checked.strays.iter().cloned(),
     ));
     lines.extend(format_section(
         "topics of which brokers have messages, and ZooKeeper has nothing",
-        judged.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
+        checked.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
     ));
 
-    let pending =
-        judged.without_topic_id.iter().map(|missing| format!("{}/{}", missing.dir.display(), missing.replica));
+    let without_topic_id =
+        checked.without_topic_id.iter().map(|missing| format!("{}/{}", missing.dir.display(), missing.replica));
     if !request.converts() {
         lines.extend(format_section(
             "replicas without partition.metadata, which Kafka would set aside (--convert-brokers writes it)",
-            pending.clone(),
+            without_topic_id.clone(),
         ));
     }
-    lines.extend(format_section("worth knowing", judged.notes.iter().chain(&plan.warnings).cloned()));
+    lines.extend(format_section("worth knowing", checked.notes.iter().chain(&plan.warnings).cloned()));
 
     let advice = advice_of_all(plan.brokers.configs.iter().map(|(_, config)| config));
     lines.extend(format_section("settings that are no longer accepted", advice.iter().map(SettingAdvice::to_string)));
@@ -95,7 +95,7 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
         lines.extend(format_section(&format!("configuration of {name}"), config.iter().cloned()));
     }
 
-    let directories: Vec<_> = judged.conversions.iter().map(|conversion| directory(request, conversion)).collect();
+    let directories: Vec<_> = checked.conversions.iter().map(|conversion| directory(request, conversion)).collect();
     let settings: Vec<_> = advice
         .into_iter()
         .map(|advice| SettingObject {
@@ -130,10 +130,10 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
         .field("files", files)
         .field("config_changes", changes)
         .field("log_directories", directories)
-        .field("strays", &judged.strays)
-        .field("lost_topics", &judged.lost_topics)
-        .field("without_topic_id", pending.collect::<Vec<_>>())
-        .field("notes", &judged.notes)
+        .field("strays", &checked.strays)
+        .field("lost_topics", &checked.lost_topics)
+        .field("without_topic_id", without_topic_id.collect::<Vec<_>>())
+        .field("notes", &checked.notes)
         .field("warnings", &plan.warnings)
         .field("warning_count", plan.warning_count)
         .field("settings", settings)
@@ -163,7 +163,8 @@ fn directory(request: &ExportRequest, conversion: &DirectoryConversion) -> Direc
     }
 }
 
-/// Where each directory must be. An image's default may not be where the old one had it, and an image formats an empty directory.
+/// A line for each log directory that says where the node must find it. A new container image may have another default
+/// path than the old one, and it would format the empty directory that it finds there.
 fn list_mounts(brokers: &NamedBrokers) -> impl Iterator<Item = String> {
     brokers.configs.iter().flat_map(|(id, config)| {
         let dirs = brokers.logs.iter().filter(move |broker| broker.id == *id).flat_map(|broker| &broker.dirs);

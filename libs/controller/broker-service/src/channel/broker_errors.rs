@@ -15,14 +15,14 @@ impl ChannelErrors {
     pub(super) fn note(&self, id: NodeId, outcome: Result<(), &ChannelError>) {
         self.0.send_if_modified(|all| match outcome {
             Ok(()) => all.remove(&id).is_some(),
-            Err(trouble) => {
-                let reason = trouble.to_string();
+            Err(error) => {
+                let reason = error.to_string();
                 all.insert(id, reason.clone()) != Some(reason)
             }
         });
     }
 
-    /// The broker gets no more requests.
+    /// Forgets the error of a broker that gets no more requests.
     pub(super) fn forget(&self, id: NodeId) {
         self.note(id, Ok(()));
     }

@@ -66,7 +66,7 @@ pub(super) async fn deliver(
 ) {
     let receiver = &route.receiver;
     let mut link: Option<(BrokerLink, OpenedLogs)> = None;
-    let mut pauses = RetryBackoff::default();
+    let mut backoff = RetryBackoff::default();
     let mut last_logged_reason = String::new();
     loop {
         let message = queue.wait_for_first().await;
@@ -75,17 +75,17 @@ pub(super) async fn deliver(
         match outcome {
             Ok(refused) => {
                 last_logged_reason.clear();
-                pauses.note_success();
+                backoff.note_success();
                 queue.mark_answered(&message, refused);
             }
-            Err(trouble) => {
+            Err(error) => {
                 link = None;
-                let reason = trouble.to_string();
+                let reason = error.to_string();
                 if reason != last_logged_reason {
                     tracing::warn!(broker = %receiver.id, reason, "a broker in ZooKeeper mode could not be reached; retrying");
                     last_logged_reason = reason;
                 }
-                sleep(pauses.pause_after(&trouble)).await;
+                sleep(backoff.pause_after(&error)).await;
             }
         }
     }
@@ -121,7 +121,7 @@ fn refusals(
     let top_level_code = codes.first().copied().unwrap_or_default();
     check_authorized(top_level_code)?;
     for error in errors_in(&codes) {
-        // Sending it again would not help; the next change is sent all the same (Kafka logs this too).
+        // Sending the request again would not help. Later changes are still sent. Kafka's controller also only logs it.
         tracing::warn!(broker = %receiver.id, request = message.name(), error, "a broker in ZooKeeper mode refuses a request");
     }
     // For these two errors the partitions or topics are named instead.
@@ -131,7 +131,7 @@ fn refusals(
     Ok(refused.chain(id_conflicts).collect())
 }
 
-/// Whether a response with this code shows that the broker accepts requests from a controller at all.
+/// Fails if this error code shows that the broker does not authorize the controller at all.
 pub(super) fn check_authorized(code: i16) -> Result<(), ChannelError> {
     if code == KafkaError::ClusterAuthorizationFailed.code() {
         let reason = "it responds with CLUSTER_AUTHORIZATION_FAILED: name the controllers' user in the brokers' \
@@ -144,28 +144,29 @@ pub(super) fn check_authorized(code: i16) -> Result<(), ChannelError> {
 pub(super) async fn connect(
     receiver: &RequestReceiver,
     security: &ChannelSecurity,
-    own: NodeId,
+    controller_id: NodeId,
 ) -> Result<BrokerLink, ChannelError> {
     let endpoint = receiver.endpoint.as_ref();
     let endpoint =
         endpoint.ok_or_else(|| "its registration lacks the listener at which controllers reach it".to_owned())?;
-    security.for_endpoint(endpoint)?.connect(own).await
+    security.for_endpoint(endpoint)?.connect(controller_id).await
 }
 
-/// Connects to a broker that will refuse whatever is meant for an earlier run of it.
+/// Connects to a broker, and makes sure that it will refuse requests that are meant for an earlier run of it.
 ///
-/// Brokers recognize such requests by their broker epoch. But one with migration settings has no epoch until it is registered,
-/// and takes every request meanwhile (`ZkBrokerEpochManager.isBrokerEpochStale`): after a power cut it would lead again with a
-/// shorter log. So it must first refuse an outdated epoch. That holds for the whole connection, which can't outlive its process.
-async fn connect_to_registered_run(route: &BrokerRoute, own: NodeId) -> Result<BrokerLink, ChannelError> {
+/// Brokers recognize such requests by the broker epoch. But a broker with migration settings has no epoch until it is
+/// registered, and meanwhile accepts every request (`ZkBrokerEpochManager.isBrokerEpochStale`). After a power cut it
+/// would then lead again with a shorter log. So we first send an outdated epoch, which the broker must refuse. One
+/// check is enough for the whole connection, because a connection can't outlive the broker's process.
+async fn connect_to_registered_run(route: &BrokerRoute, controller_id: NodeId) -> Result<BrokerLink, ChannelError> {
     let BrokerRoute { receiver, security, oldest_release } = route;
-    let mut link = connect(receiver, security, own).await?;
-    check_release(link.read_release(own).await?, oldest_release)?;
+    let mut link = connect(receiver, security, controller_id).await?;
+    check_release(link.read_release(controller_id).await?, oldest_release)?;
     if receiver.mode == ControllerMode::KRaft
         && let Some(epoch) = receiver.epoch
     {
         let outdated = StopReplicaRequest::default().with_is_k_raft_controller(true).with_broker_epoch(epoch.0 - 1);
-        if send_empty_stop_replica(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
+        if send_empty_stop_replica(&mut link, outdated, controller_id).await? != KafkaError::StaleBrokerEpoch.code() {
             let reason = "it has been restarted, and is registered again once the session of its previous run has \
                           expired (broker.session.timeout.ms)";
             return Err(ChannelError::Transient(reason.to_owned()));
@@ -181,11 +182,11 @@ async fn connect_to_registered_run(route: &BrokerRoute, own: NodeId) -> Result<B
 pub(super) async fn send_empty_stop_replica(
     link: &mut BrokerLink,
     request: StopReplicaRequest,
-    own: NodeId,
+    controller_id: NodeId,
 ) -> Result<i16, ChannelError> {
-    let request = request.with_controller_id(broker(own));
-    let version = ControlVersions::read(link, own).await?.stop_replica;
-    let code = link.ask(&request, version, own).await?.error_code;
+    let request = request.with_controller_id(broker(controller_id));
+    let version = ControlVersions::read(link, controller_id).await?.stop_replica;
+    let code = link.ask(&request, version, controller_id).await?.error_code;
     check_authorized(code).map(|()| code)
 }
 
@@ -193,28 +194,28 @@ pub(super) async fn send_empty_stop_replica(
 struct ResponseErrors {
     /// The error code of the response, and those of its partitions.
     codes: Vec<i16>,
-    /// The topics that the controller can't manage there: the broker's replicas belong to others. Half a sentence.
+    /// A clause that names the topics whose replicas the broker keeps under other topic ids, if there are any.
     id_conflicts: Option<String>,
 }
 
 /// Sends a request, and reads the response.
 async fn send_message(
-    to: NodeId,
+    broker_id: NodeId,
     link: &mut BrokerLink,
     opened_logs: &mut OpenedLogs,
     queue: &RequestQueue,
     message: &QueuedMessage,
     large_request_limiter: &LargeRequestLimiter,
 ) -> Result<ResponseErrors, ChannelError> {
-    let own = message.controller();
+    let controller_id = message.controller();
     let mut id_conflicts = None;
     let codes = match message {
         QueuedMessage::LeaderAndIsr(request) => {
-            let answer = send_leader_and_isr(link, opened_logs, to, &mut leader_and_isr(request)).await?;
+            let answer = send_leader_and_isr(link, opened_logs, broker_id, &mut leader_and_isr(request)).await?;
             queue.note_offline_replicas(request, &answer);
             id_conflicts = topic_ids::describe_id_conflicts(&answer, request);
             if let Some(reason) = &id_conflicts {
-                tracing::warn!(broker = %to, reason, "a broker refuses requests for replicas under other topic ids");
+                tracing::warn!(broker = %broker_id, reason, "a broker refuses requests for replicas under other topic ids");
             }
             let known_epoch = known_epoch_error_code(request.stamp);
             let partitions = answer.topics.iter().flat_map(|topic| &topic.partition_errors);
@@ -223,19 +224,19 @@ async fn send_message(
             codes
         }
         QueuedMessage::UpdateMetadata(stamp, encoded) => {
-            let version = ControlVersions::read(link, own).await?.update_metadata;
+            let version = ControlVersions::read(link, controller_id).await?.update_metadata;
             let body = encoded.encode_body_for(*stamp, version).await?;
-            let turn = large_request_limiter.acquire_for(&body).await;
-            let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
+            let permit = large_request_limiter.acquire_for(&body).await;
+            let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, permit, version, controller_id);
             vec![answer.await?.error_code]
         }
-        QueuedMessage::StopReplica(request) => delete(to, link, opened_logs, request).await?,
+        QueuedMessage::StopReplica(request) => delete(broker_id, link, opened_logs, request).await?,
     };
     Ok(ResponseErrors { codes, id_conflicts })
 }
 
-/// The error for each partition whose leader epoch the broker knows already, if it takes this controller for one in
-/// ZooKeeper mode: it has nothing to do there.
+/// The error code that a broker returns for a partition whose leader epoch it already knows, if it takes the sender for
+/// a controller in ZooKeeper mode. That error is harmless: it means only that the broker has nothing to do.
 fn known_epoch_error_code(stamp: propagate::RequestStamp) -> Option<i16> {
     match stamp.mode {
         ControllerMode::ZooKeeper => Some(KafkaError::StaleControllerEpoch.code()),

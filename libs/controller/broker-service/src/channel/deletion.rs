@@ -4,7 +4,7 @@
 //! without its id, so that ZooKeeper's controller gave it a new one (KAFKA-14190); the replicas under that name then
 //! hold messages that were never deleted. LeaderAndIsr contains ids. A broker compares them with those on its disks
 //! first, and ignores the rest if the leader epoch is outdated (`ReplicaManager.becomeLeaderOrFollower` of Kafka 2.8 to
-//! 3.9). So this request is sent first.
+//! 3.9). So a LeaderAndIsr with an outdated leader epoch is sent first, as a probe.
 //!
 //! | the broker's response for a partition | its replica |
 //! | --- | --- |
@@ -58,12 +58,12 @@ pub(super) async fn delete(
             answer.topics.iter().flat_map(|topic| &topic.partition_errors).map(|partition| partition.error_code);
         failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
         for topic in asked {
-            let of_topic = keep_confirmed(&answer, topic);
-            if of_topic.partitions.len() < topic.partitions.len() {
+            let confirmed_part = keep_confirmed(&answer, topic);
+            if confirmed_part.partitions.len() < topic.partitions.len() {
                 namesakes.push((&*topic.name, topic.id));
             }
-            if !of_topic.partitions.is_empty() {
-                confirmed.push(of_topic);
+            if !confirmed_part.partitions.is_empty() {
+                confirmed.push(confirmed_part);
             }
         }
         unasked = later;
@@ -88,8 +88,9 @@ pub(super) async fn delete(
     Ok(codes)
 }
 
-/// A broker that refuses a deletion for an outdated epoch may go on leading the topic, for example after it has renewed its session. So
-/// that does not count as an answer, which would free the topic's name. The deletion stays in the queue until a new one replaces it.
+/// Fails if the broker has refused a deletion because of an outdated epoch, for example after it renewed its session.
+/// Such a broker may still lead the topic, so its response must not count as an answer, which would free the topic's
+/// name. The deletion stays in the queue until a new one replaces it.
 fn fail_on_stale_epoch(code: i16) -> Result<(), ChannelError> {
     match KafkaError::of_code(code) {
         Some(error @ (KafkaError::StaleBrokerEpoch | KafkaError::StaleControllerEpoch)) => {
@@ -106,7 +107,7 @@ fn split_off_duplicate_names(topics: Vec<&StoppedTopic>) -> (Vec<&StoppedTopic>,
     topics.into_iter().partition(|topic| names.insert(&*topic.name))
 }
 
-/// LeaderAndIsr with an outdated leader epoch, so that the broker only answers.
+/// A LeaderAndIsr request with an outdated leader epoch, so that the broker compares the topic ids and changes nothing.
 fn build_id_probe(request: &StopReplicaRequest, topics: &[&StoppedTopic]) -> LeaderAndIsrRequest {
     let empty = propagate::LeaderAndIsrRequest {
         stamp: request.stamp,

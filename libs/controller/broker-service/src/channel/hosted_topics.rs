@@ -1,6 +1,7 @@
 //! Asks a broker which topics it has on its disks (DescribeLogDirs).
 //!
-//! Metadata would not do: a broker drops a deleted topic from it before it stops leading that topic.
+//! A Metadata request would not do, because a broker drops a deleted topic from its metadata before it stops leading
+//! it.
 
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_wire::client::{BrokerLink, ChannelSecurity};
@@ -10,7 +11,7 @@ use migration::propagate::{HostedTopics, RequestReceiver};
 
 use super::connection::{PROBE_TIMEOUT, connect};
 
-/// Every broker from 2.8 on supports it.
+/// The version of DescribeLogDirs. Every broker from 2.8 on supports it.
 const VERSION: i16 = 2;
 
 pub(super) async fn list_topics(
@@ -22,14 +23,14 @@ pub(super) async fn list_topics(
     read_topics(&link.ask(&DescribeLogDirsRequest::default().with_topics(None), VERSION, NodeId::NONE).await?)
 }
 
-/// Checks that the broker would answer [`list_topics`]. The response to this request has only its directories.
-pub(super) async fn check_describe_right(link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
+/// Checks that the broker would answer [`list_topics`]. The request names no topics, so that the response is small.
+pub(super) async fn check_describe_right(link: &mut BrokerLink, controller_id: NodeId) -> Result<(), ChannelError> {
     let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
-    read_topics(&link.ask(&request, VERSION, own).await?).map(drop)
+    read_topics(&link.ask(&request, VERSION, controller_id).await?).map(drop)
 }
 
-/// A directory that is offline has an error, and lists nothing. A broker that refuses lists no directory at all
-/// (`KafkaApis.handleDescribeLogDirsRequest`).
+/// Collects the partitions in the response. An offline directory has an error code and lists no partitions. A broker
+/// that denies the request lists no directory at all (`KafkaApis.handleDescribeLogDirsRequest`).
 fn read_topics(response: &DescribeLogDirsResponse) -> Result<HostedTopics, ChannelError> {
     if response.results.is_empty() {
         return Err(ChannelError::Transient(

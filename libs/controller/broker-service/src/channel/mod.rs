@@ -4,7 +4,7 @@
 //! Each broker has its own queue and connection, with one request in flight, as in Kafka (`ControllerChannelManager`).
 //! A request is retried until it is answered. A slow or dead broker does not delay the others: its queue is bounded,
 //! and what changes while the queue is full is combined into one change later. Requests that are the same for all
-//! brokers are encoded once (`encoded`).
+//! brokers are encoded once (`update_encoding`).
 //!
 //! A broker's listener determines the security protocol; [`ChannelSecurity`] has the credentials. If either side
 //! refuses the other, the next attempt follows after seconds, and later after minutes, so that no account gets locked.
@@ -52,7 +52,8 @@ use self::update_encoding::EncodingCache;
 /// The newest version of InitProducerId that Kafka 2.8 supports.
 pub(crate) const INIT_PRODUCER_ID_VERSION: i16 = 4;
 
-/// Has the controller and topic ids. Every broker from 2.8 on supports it.
+/// The version of the Metadata request. Its response has the controller's id and the topic ids, and every broker from
+/// 2.8 on supports it.
 pub(crate) const METADATA_VERSION: i16 = 11;
 
 /// The most requests that wait for one broker; an empty queue accepts any number. While a broker is busy with them,
@@ -79,14 +80,14 @@ impl TcpBrokerChannel {
         Self { security: Arc::new(security), ..Self::default() }
     }
 
-    /// The same, for a cluster whose log has this metadata version: a probe then also reports brokers that could not be
-    /// followed at it.
+    /// Sets the log's metadata version. A probe then also reports brokers whose release is so old that brokers in KRaft
+    /// mode could not replicate from them at that version.
     #[must_use]
     pub fn with_metadata_version(self, metadata_version: MetadataVersion) -> Self {
         Self { metadata_version: Some(metadata_version), ..self }
     }
 
-    /// The same, for brokers from this release on. Older ones get no requests, and fail a probe.
+    /// Sets the oldest release that is served. Older brokers get no requests, and fail a probe.
     #[must_use]
     pub fn with_oldest_release(self, oldest_release: OldestRelease) -> Self {
         Self { oldest_release, ..self }
@@ -97,8 +98,8 @@ impl TcpBrokerChannel {
         DeliveryMonitor { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.watch_broker_errors()) }
     }
 
-    /// The same, with these topics in ZooKeeper: a probe then also reports brokers that keep replicas of them under
-    /// other ids.
+    /// Sets the source of ZooKeeper's topic ids. A probe then also reports brokers that keep replicas of those topics
+    /// under other ids.
     #[must_use]
     pub fn with_topics_of(self, zookeeper: Arc<dyn AssignedTopics>) -> Self {
         Self { assigned: topic_ids::TopicIdSource(Some(zookeeper)), ..self }
@@ -147,7 +148,8 @@ impl BrokerChannel for TcpBrokerChannel {
     }
 
     async fn list_topics(&self, receiver: &RequestReceiver) -> Result<migration::propagate::HostedTopics> {
-        // The queue's own attempts find out when the failure has ended, with pauses that keep the account from being locked.
+        // Don't connect to a broker that is failing. Its queue already retries, with pauses that are long enough to
+        // keep the account from being locked.
         if let Some(reason) = self.troubles.0.borrow().get(&receiver.id) {
             return Err(Error::not_applied(ErrorKind::Unavailable, reason.clone()));
         }

@@ -9,7 +9,8 @@ use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::TopicPartition;
 use migration::propagate::{LeaderAndIsrRequest, RequestType};
 
-/// Takes the broker's answer to a request. If the whole request was refused, the answer says nothing about disks.
+/// Updates `offline` from the broker's answer to `request`. If the whole request was refused, the answer says nothing
+/// about disks.
 pub(super) fn follow_answer(
     offline: &mut OfflineReplicas,
     request: &LeaderAndIsrRequest,
@@ -19,7 +20,9 @@ pub(super) fn follow_answer(
         return;
     }
     offline.broker_epoch = request.stamp.broker_epoch;
-    offline.is_complete |= request.request_type == RequestType::Full;
+    if request.request_type == RequestType::Full {
+        offline.is_complete = true;
+    }
     for topic in &answer.topics {
         let topic_id = TopicId(from_kafka(topic.topic_id));
         for answered in &topic.partition_errors {

@@ -1,12 +1,12 @@
 //! Makes brokers of Kafka 2.8 and 3.0 open a replica's log before they get a request about it (`ReplicaManager.becomeLeaderOrFollower`).
 //!
-//! | while a log is not open | without this |
+//! | the bug, while a log is not open | its consequence without this workaround |
 //! | --- | --- |
-//! | 2.8 neither compares nor stores the topic id | after a restart it would use a deleted topic's messages for a new one of that name; and a new replica would have no `partition.metadata`, so that Kafka 4 sets it aside |
-//! | both mark the replica as offline if they ignore its state | after the question that precedes a deletion it could be neither deleted nor created again |
+//! | 2.8 neither compares nor stores the topic id | after a restart it would use a deleted topic's messages for a new topic of that name; and a new replica would have no `partition.metadata`, so that Kafka 4 sets it aside |
+//! | 2.8 and 3.0 mark the replica as offline if they ignore its state | after the probe that precedes a deletion, the replica could be neither deleted nor created again |
 //!
-//! A LeaderAndIsr without a leader and without a topic id opens or creates the log, and changes nothing else. The broker logs an error for
-//! each such partition in `state-change.log`, so this is done once for each on a connection.
+//! A LeaderAndIsr without a leader and without a topic id opens or creates the log, and changes nothing else. The
+//! broker logs an error for each such partition in `state-change.log`, so each log is opened only once per connection.
 
 use std::collections::BTreeSet;
 
@@ -26,13 +26,14 @@ use super::release::ControlVersions;
 pub(super) struct OpenedLogs(BTreeSet<(Uuid, i32)>);
 
 impl OpenedLogs {
-    /// The request that opens the other logs of `request` at broker `at`; `None` if there are none. They count as open afterwards.
-    fn open_for(&mut self, request: &LeaderAndIsrRequest, at: NodeId) -> Option<LeaderAndIsrRequest> {
+    /// Builds the request that opens those logs in `request` that are not open yet, and records them as open. `None` if
+    /// all are open already.
+    fn open_for(&mut self, request: &LeaderAndIsrRequest, broker_id: NodeId) -> Option<LeaderAndIsrRequest> {
         let leaderless = |partition: &LeaderAndIsrPartitionState| {
             LeaderAndIsrPartitionState::default()
                 .with_partition_index(partition.partition_index)
                 .with_leader(broker(NodeId::NONE))
-                .with_replicas(vec![broker(at)])
+                .with_replicas(vec![broker(broker_id)])
                 .with_is_new(partition.is_new)
         };
         let mut topics = Vec::new();
@@ -77,11 +78,11 @@ pub(super) async fn send_leader_and_isr(
     to: NodeId,
     request: &mut LeaderAndIsrRequest,
 ) -> Result<LeaderAndIsrResponse, ChannelError> {
-    let own = node(request.controller_id);
-    let release = link.read_release(own).await?;
+    let controller_id = node(request.controller_id);
+    let release = link.read_release(controller_id).await?;
     let version = ControlVersions::of(release).leader_and_isr;
     if release < BrokerRelease::V3_2 {
-        // These releases have no leader recovery state (KIP-704). The first change of the ISR ends it in the log.
+        // These releases have no leader recovery state (KIP-704). In the log, the first ISR change ends the recovery.
         for partition in request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states) {
             partition.leader_recovery_state = 0;
         }
@@ -89,8 +90,8 @@ pub(super) async fn send_leader_and_isr(
     if release <= BrokerRelease::V3_0
         && let Some(opening) = opened_logs.open_for(request, to)
     {
-        // Whatever it refuses here, it also refuses below.
-        link.ask(&opening, version, own).await?;
+        // Errors in this response are ignored, because the real request below gets the same ones.
+        link.ask(&opening, version, controller_id).await?;
     }
-    link.ask(request, version, own).await
+    link.ask(request, version, controller_id).await
 }

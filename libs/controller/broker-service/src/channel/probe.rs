@@ -27,9 +27,10 @@ use super::{INIT_PRODUCER_ID_VERSION, TcpBrokerChannel};
 /// For how long a successful probe counts.
 const PASSED_PROBE_TTL: Duration = Duration::from_secs(30);
 
-/// Decides whether a broker can be taken over with the settings that it has. The crate `controller` has ours.
+/// Decides whether a broker can be taken over with the settings that it has. The crate `controller` implements it.
 pub trait SettingsRules: std::fmt::Debug + Send + Sync {
-    /// The reasons against this broker, each on one line and without a semicolon. `settings` is an error if it has refused to show them.
+    /// The reasons against taking over this broker, each on one line and without a semicolon. `settings` is an error if
+    /// the broker has refused to show them.
     fn find_objections(
         &self,
         broker: &RequestReceiver,
@@ -45,8 +46,8 @@ pub(super) struct ProbeCache {
 }
 
 impl TcpBrokerChannel {
-    /// The same, with the rules by which a probe judges a broker's settings. Without them no broker passes, because some settings
-    /// would cost messages.
+    /// Sets the rules by which a probe judges a broker's settings. Without rules no broker passes, because some
+    /// settings would cause messages to be lost.
     #[must_use]
     pub fn with_settings_rules(mut self, rules: Arc<dyn SettingsRules>) -> Self {
         self.probes.rules = Some(rules);
@@ -54,7 +55,11 @@ impl TcpBrokerChannel {
     }
 
     /// Probes all brokers that are due, in parallel. Returns the last result for each of `receivers`.
-    pub(super) async fn run_probes(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
+    pub(super) async fn run_probes(
+        &self,
+        receivers: &[RequestReceiver],
+        controller_id: NodeId,
+    ) -> BTreeMap<NodeId, ProbeResult> {
         let probes = &self.probes;
         let ids = TopicIds::of(&self.assigned);
         let mut asking = JoinSet::new();
@@ -67,19 +72,20 @@ impl TcpBrokerChannel {
                 rules: probes.rules.clone(),
             };
             asking.spawn(async move {
-                let outcome = probe_broker(&receiver, &context, own).await;
+                let outcome = probe_broker(&receiver, &context, controller_id).await;
                 (receiver, outcome)
             });
         }
         let mut outcomes = asking.join_all().await;
         outcomes.sort_by_key(|(receiver, _)| receiver.id);
 
-        // All brokers have their names from the same controller, and the response is large, so one of them is asked.
+        // Compare topic names with ids on one broker only. All have them from the same controller, and the response is
+        // large.
         if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.error().is_none())
             && let ProbeOutcome::Reached(Ok(link)) = outcome
-            && let Err(trouble) = ids.compare_names(link, own).await
+            && let Err(error) = ids.compare_names(link, controller_id).await
         {
-            *outcome = ProbeOutcome::Reached(Err(trouble));
+            *outcome = ProbeOutcome::Reached(Err(error));
         }
 
         for (receiver, outcome) in &outcomes {
@@ -108,7 +114,7 @@ impl ProbeCache {
         self.tried.lock()
     }
 
-    /// Forgets passed probes, so that those brokers are probed again. Those that have refused the controller keep their pause.
+    /// Forgets passed probes, so that those brokers are probed again. Brokers that have failed keep their backoff.
     pub(super) fn expire(&self) {
         self.known().retain(|_, attempt| attempt.result != ProbeResult::Passed);
     }
@@ -128,11 +134,11 @@ impl ProbeCache {
                 pauses.note_success();
                 PASSED_PROBE_TTL
             }
-            Some(trouble) => pauses.pause_after(trouble),
+            Some(error) => pauses.pause_after(error),
         };
         let result = match outcome {
-            ProbeOutcome::Unreachable(trouble) => ProbeResult::Unreachable(trouble.to_string()),
-            ProbeOutcome::Reached(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
+            ProbeOutcome::Unreachable(error) => ProbeResult::Unreachable(error.to_string()),
+            ProbeOutcome::Reached(Err(error)) => ProbeResult::Failed(error.to_string()),
             ProbeOutcome::Reached(Ok(_)) => ProbeResult::Passed,
         };
         let probed =
@@ -151,7 +157,7 @@ enum ProbeOutcome {
 impl ProbeOutcome {
     fn error(&self) -> Option<&ChannelError> {
         match self {
-            Self::Unreachable(trouble) | Self::Reached(Err(trouble)) => Some(trouble),
+            Self::Unreachable(error) | Self::Reached(Err(error)) => Some(error),
             Self::Reached(Ok(_)) => None,
         }
     }
@@ -166,26 +172,27 @@ struct ProbeContext {
     rules: Option<Arc<dyn SettingsRules>>,
 }
 
-async fn probe_broker(receiver: &RequestReceiver, context: &ProbeContext, own: NodeId) -> ProbeOutcome {
-    let mut link = match connect_and_authorize(receiver, &context.security, own).await {
+async fn probe_broker(receiver: &RequestReceiver, context: &ProbeContext, controller_id: NodeId) -> ProbeOutcome {
+    let mut link = match connect_and_authorize(receiver, &context.security, controller_id).await {
         Ok(link) => link,
-        Err(trouble) => return ProbeOutcome::Unreachable(trouble),
+        Err(error) => return ProbeOutcome::Unreachable(error),
     };
-    let checked = check_broker(&mut link, receiver, context, own).await;
+    let checked = check_broker(&mut link, receiver, context, controller_id).await;
     ProbeOutcome::Reached(checked.map(|()| link))
 }
 
-/// Connects, and finds out whether the broker takes requests from this controller. The epoch is outdated for every broker.
+/// Connects, and checks that the broker authorizes this controller's requests. The test request changes nothing,
+/// because its broker epoch, 0, is outdated for every broker.
 async fn connect_and_authorize(
     receiver: &RequestReceiver,
     security: &ChannelSecurity,
-    own: NodeId,
+    controller_id: NodeId,
 ) -> Result<BrokerLink, ChannelError> {
-    let mut link = connect(receiver, security, own).await?;
+    let mut link = connect(receiver, security, controller_id).await?;
     link.response_timeout = PROBE_TIMEOUT;
-    // An older one would close the connection, and seem to be down.
-    if link.read_release(own).await? >= BrokerRelease::OLDEST_SUPPORTED {
-        send_empty_stop_replica(&mut link, StopReplicaRequest::default().with_broker_epoch(0), own).await?;
+    // An older release would close the connection on this request, and so seem to be down.
+    if link.read_release(controller_id).await? >= BrokerRelease::OLDEST_SUPPORTED {
+        send_empty_stop_replica(&mut link, StopReplicaRequest::default().with_broker_epoch(0), controller_id).await?;
     }
     Ok(link)
 }
@@ -195,31 +202,32 @@ async fn check_broker(
     link: &mut BrokerLink,
     receiver: &RequestReceiver,
     ProbeContext { metadata, oldest_release, ids, rules, .. }: &ProbeContext,
-    own: NodeId,
+    controller_id: NodeId,
 ) -> Result<(), ChannelError> {
-    let release = link.read_release(own).await?;
+    let release = link.read_release(controller_id).await?;
     check_release(release, oldest_release)?;
-    ids.check_replicas(link, own, receiver.id).await?;
+    ids.check_replicas(link, controller_id, receiver.id).await?;
 
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
     let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
-    let settings = read_settings(link, own, receiver.id).await?;
+    let settings = read_settings(link, controller_id, receiver.id).await?;
     let has_authorizer = settings.as_ref().is_ok_and(|settings| settings.get(AUTHORIZER).is_some());
     let asks_for_producer_ids = settings.as_ref().is_ok_and(|settings| !settings.takes_producer_ids_itself());
     let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
-        // It has accepted the controller, and may be restarted with other settings at any moment.
+        // The login has succeeded, so retrying soon is safe. The broker may be restarted with other settings at any
+        // time.
         return Err(ChannelError::Transient(reasons.join(", and ")));
     }
 
     if has_authorizer {
-        check_describe_right(link, own).await?;
+        check_describe_right(link, controller_id).await?;
     }
     if in_migration_mode {
         return Ok(());
     }
     if has_authorizer && asks_for_producer_ids {
-        check_idempotent_write(link, own).await?;
+        check_idempotent_write(link, controller_id).await?;
     }
 
     if let Some(highest) = release.highest_metadata_version()
@@ -234,12 +242,13 @@ async fn check_broker(
     Ok(())
 }
 
-/// After the takeover the controller uses up a broker's producer ids, to make it call. This request takes none, because it has an id without
-/// an epoch, which Kafka checks after authorization (`KafkaApis.handleInitProducerIdRequest`).
-async fn check_idempotent_write(link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
+/// Checks that the controller may send InitProducerId. After the takeover it uses up a broker's producer ids that way,
+/// so that the broker has to ask for more. This test request uses up no id: it has a producer id without an epoch,
+/// which Kafka rejects after the authorization check (`KafkaApis.handleInitProducerIdRequest`).
+async fn check_idempotent_write(link: &mut BrokerLink, controller_id: NodeId) -> Result<(), ChannelError> {
     let request =
         InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(0.into()).with_producer_epoch(-1);
-    if link.ask(&request, INIT_PRODUCER_ID_VERSION, own).await?.error_code
+    if link.ask(&request, INIT_PRODUCER_ID_VERSION, controller_id).await?.error_code
         == ResponseError::ClusterAuthorizationFailed.code()
     {
         return Err(ChannelError::Transient(

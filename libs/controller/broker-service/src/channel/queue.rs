@@ -34,7 +34,8 @@ struct QueueState {
     /// The offset up to which everything was answered.
     answered_end: Option<Offset>,
     has_refused: bool,
-    /// Whether another controller has sent it the full state. That counts once the broker has answered any request.
+    /// Whether a previous controller has sent the full state to the broker. This counts only once the broker has
+    /// answered any request from this controller.
     knows_everything: bool,
 }
 
@@ -85,20 +86,23 @@ impl RequestQueue {
         follow_answer(&mut self.inner().delivery.offline, request, answer);
     }
 
-    /// The broker could not reach some replica. So the next controller must ask again, in case this one fails before the log has the
-    /// replica as lost; and a deletion may have to be sent again when the broker is back with that disk.
+    /// Records that the broker could not access some replica, which counts as a refusal for two reasons. If this
+    /// controller fails before the log shows the replica as lost, the next controller must ask again. And a deletion
+    /// may have to be sent again once the broker is back with that disk.
     pub(super) fn note_storage_error(&self) {
         self.inner().has_refused = true;
     }
 
-    /// Removes `done` if it is still the first one. The broker has answered it, and `refused` some of it.
+    /// Removes `done` from the queue if it is still the first request. `refused` lists what the broker refused of it.
     pub(super) fn mark_answered(&self, done: &Arc<QueuedMessage>, refused: Vec<String>) {
         let mut inner = self.inner();
         if !inner.requests.front().is_some_and(|first| Arc::ptr_eq(&first.message, done)) {
             return;
         }
         let Some(QueueEntry { unanswered, .. }) = inner.requests.pop_front() else { return };
-        inner.has_refused |= !refused.is_empty();
+        if !refused.is_empty() {
+            inner.has_refused = true;
+        }
         match &**done {
             QueuedMessage::UpdateMetadata(_, update) if update.request_type() == RequestType::Full => {
                 inner.delivery.refused = refused
@@ -110,7 +114,9 @@ impl RequestQueue {
             }
             _ => {}
         }
-        inner.delivery.answered_everything |= inner.knows_everything;
+        if inner.knows_everything {
+            inner.delivery.answered_everything = true;
+        }
         if inner.delivery.answered_everything {
             inner.delivery.delivered_end = Some(unanswered.end);
             // One change may take several requests.
@@ -135,8 +141,8 @@ impl RequestQueue {
     /// The offset up to which the broker has answered everything; `None` if it has not yet.
     pub(super) fn taken(&self) -> Option<QueueProgress> {
         let inner = self.inner();
-        let is_all = inner.requests.is_empty() && inner.oldest_deferred.is_none();
-        Some(QueueProgress { end: inner.answered_end?, is_fully_answered: is_all, has_refused: inner.has_refused })
+        let is_fully_answered = inner.requests.is_empty() && inner.oldest_deferred.is_none();
+        Some(QueueProgress { end: inner.answered_end?, is_fully_answered, has_refused: inner.has_refused })
     }
 
     /// What the broker has accepted.
@@ -150,8 +156,8 @@ impl RequestQueue {
 /// What a broker has accepted under the current claim of ZooKeeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeliveryState {
-    /// Whether it has answered both full requests: one about all partitions, and one about its own replicas. It is
-    /// enough that the previous active controller got these answers, and this one has got any.
+    /// Whether it has answered both full requests: UpdateMetadata for all partitions, and LeaderAndIsr for its own
+    /// replicas. It is enough if it gave these answers to the previous active controller, and any answer to this one.
     pub answered_everything: bool,
     /// What it refused of them: names of Kafka's errors, and topics whose replicas belong to others. Empty if it has
     /// accepted everything.
@@ -160,7 +166,7 @@ pub struct DeliveryState {
     pub delivered_end: Option<Offset>,
     /// The oldest unanswered request.
     pub unanswered: Option<UnansweredRequest>,
-    /// Why it does not accept requests, as half a sentence that follows "broker 1".
+    /// Why it does not accept requests, as a clause for a message about this broker.
     pub last_error: Option<String>,
     /// Its replicas in log directories that have failed.
     pub offline: OfflineReplicas,

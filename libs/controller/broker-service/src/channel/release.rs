@@ -15,12 +15,12 @@ pub(super) struct ControlVersions {
 }
 
 impl ControlVersions {
-    /// Those for the broker at the other end of `link`.
-    pub(super) async fn read(link: &mut BrokerLink, own: NodeId) -> Result<Self, ChannelError> {
-        link.read_release(own).await.map(Self::of)
+    /// The versions for the broker at the other end of `link`.
+    pub(super) async fn read(link: &mut BrokerLink, controller_id: NodeId) -> Result<Self, ChannelError> {
+        link.read_release(controller_id).await.map(Self::of)
     }
 
-    /// The newest that this release supports, from Kafka 2.8 on.
+    /// The newest versions that this release supports. It must be Kafka 2.8 or newer.
     pub(super) fn of(release: BrokerRelease) -> Self {
         match release {
             _ if release >= BrokerRelease::V3_4 => Self {
@@ -34,8 +34,9 @@ impl ControlVersions {
     }
 }
 
-/// Refuses a broker for which the migration is not prepared. Without requests it never leads or coordinates: brokers without the agent
-/// could not replicate from it, and it would lose the offsets that they have written.
+/// Refuses a broker whose release is older than the migration is prepared for. Such a broker gets no requests, so it
+/// never becomes a leader or a coordinator. As a leader, it could not be followed by brokers that lack the Java agent.
+/// As a coordinator, it would lose the offsets that those brokers have written.
 pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> Result<(), ChannelError> {
     let oldest = oldest.get().min(BrokerRelease::OLDEST_WITHOUT_AGENT);
     let reason = match release {

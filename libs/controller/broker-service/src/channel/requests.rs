@@ -21,7 +21,7 @@ fn is_kraft(stamp: RequestStamp) -> bool {
     stamp.mode == ControllerMode::KRaft
 }
 
-/// For version [`propagate::LeaderAndIsrRequest::VERSION`].
+/// Kafka's message for `request`, to be encoded in version [`propagate::LeaderAndIsrRequest::VERSION`].
 pub(super) fn leader_and_isr(request: &propagate::LeaderAndIsrRequest) -> LeaderAndIsrRequest {
     let controller = request.stamp.controller;
     let topics = request.topics.iter().map(|topic| {
@@ -66,7 +66,7 @@ fn leader_and_isr_partition(
         .with_leader_recovery_state(registration.leader_recovery_state.code())
 }
 
-/// For version [`propagate::UpdateMetadataRequest::VERSION`].
+/// Kafka's message for `request`, to be encoded in version [`propagate::UpdateMetadataRequest::VERSION`].
 pub(super) fn update_metadata(request: &propagate::UpdateMetadataRequest) -> UpdateMetadataRequest {
     let controller = request.stamp.controller;
     let topics = request.topics.iter().map(|topic| {
@@ -126,7 +126,7 @@ fn live_broker(live: &LiveBroker) -> UpdateMetadataBroker {
         .with_rack(live.rack.as_deref().map(text))
 }
 
-/// For version [`propagate::StopReplicaRequest::VERSION`].
+/// Kafka's message for `request`, to be encoded in version [`propagate::StopReplicaRequest::VERSION`].
 pub(super) fn stop_replica(request: &propagate::StopReplicaRequest) -> StopReplicaRequest {
     let controller = request.stamp.controller;
     let topics = request.topics.iter().map(|topic| {

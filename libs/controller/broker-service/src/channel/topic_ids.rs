@@ -18,11 +18,13 @@
 //! | KAFKA_STORAGE_ERROR | the replica is on a disk that has failed, so its id can't be compared |
 //! | anything else | the ids agree, or there is no replica to compare with |
 //!
-//! A Fetch has only ids, and the broker looks up their names itself. So it passes if the znodes of two topics have each
-//! other's ids. That shows in a Metadata response, which has both, for the topics that the controller may describe.
+//! A Fetch has only ids, and the broker looks up their names itself. So this check passes if the znodes of two topics
+//! have swapped ids. A Metadata request detects that for the topics that the controller may describe, because its
+//! response has both names and ids.
 //!
-//! Before Kafka 3.1 a Fetch has no ids, and only LeaderAndIsr compares them, which no broker may get before the claim. So their disks
-//! are compared by the proof, which gives the role back if they differ ([`describe_id_conflicts`]).
+//! Before Kafka 3.1 a Fetch has no ids. Only LeaderAndIsr compares them there, and no broker may get one before the
+//! claim. So those brokers are checked by the proof at the end of the takeover, which gives the controller role back if
+//! the ids differ ([`describe_id_conflicts`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,7 +50,7 @@ use super::connection::error_name;
 /// The first version with topic ids. Every broker from 3.1 on supports it.
 const FETCH_VERSION: i16 = 13;
 
-/// The response has about 70 bytes for each.
+/// Limits the size of a response, which has about 70 bytes for each partition.
 const PARTITIONS_PER_REQUEST: usize = 5_000;
 
 /// The number of topics of each kind that are named; the rest are only counted.
@@ -79,22 +81,22 @@ impl TopicIds {
     pub(super) async fn check_replicas(
         &self,
         link: &mut BrokerLink,
-        own: NodeId,
+        controller_id: NodeId,
         broker_id: NodeId,
     ) -> Result<(), ChannelError> {
         let Some(source) = &self.source.0 else { return Ok(()) };
         let read = self.topics.get_or_try_init(|| source.list_assigned_topics());
         let topics = read.await.map_err(|error| format!("the ids of its topics can't be read: {error}"))?;
-        if link.read_release(own).await? < BrokerRelease::V3_1 {
+        if link.read_release(controller_id).await? < BrokerRelease::V3_1 {
             return Ok(());
         }
-        let mut mismatches = find_mismatches(link, topics, own, broker_id).await?;
+        let mut mismatches = find_mismatches(link, topics, controller_id, broker_id).await?;
         if !mismatches.unknown_ids.is_empty() {
             // Most of these topics were created or deleted since they were read. Those that still exist are checked
             // again.
-            let mut left = source.list_assigned_topics().await.map_err(|error| error.to_string())?;
-            left.retain(|topic| topic.id.is_some_and(|id| mismatches.unknown_ids.contains(&id)));
-            mismatches.unknown_ids = find_mismatches(link, &left, own, broker_id).await?.unknown_ids;
+            let mut remaining = source.list_assigned_topics().await.map_err(|error| error.to_string())?;
+            remaining.retain(|topic| topic.id.is_some_and(|id| mismatches.unknown_ids.contains(&id)));
+            mismatches.unknown_ids = find_mismatches(link, &remaining, controller_id, broker_id).await?.unknown_ids;
         }
         match mismatches.describe(topics, broker_id) {
             Some(reason) => Err(ChannelError::Transient(reason)),
@@ -104,7 +106,7 @@ impl TopicIds {
 
     /// Checks that a broker knows each topic's name under the id that its znode has. Call [`Self::check_replicas`] first, which
     /// reads the znodes.
-    pub(super) async fn compare_names(&self, link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
+    pub(super) async fn compare_names(&self, link: &mut BrokerLink, controller_id: NodeId) -> Result<(), ChannelError> {
         let topics = self.topics.get().map(Vec::as_slice).unwrap_or_default();
         let mut partitions = 0;
         let chunks = topics.split_inclusive(|topic| {
@@ -121,7 +123,7 @@ impl TopicIds {
                 chunk.iter().map(|topic| MetadataRequestTopic::default().with_name(Some(topic_name(&topic.name))));
             let request =
                 MetadataRequest::default().with_topics(Some(named.collect())).with_allow_auto_topic_creation(false);
-            misnamed.extend(known_under_other_ids(chunk, &link.ask(&request, METADATA_VERSION, own).await?));
+            misnamed.extend(known_under_other_ids(chunk, &link.ask(&request, METADATA_VERSION, controller_id).await?));
         }
         if misnamed.is_empty() {
             return Ok(());
@@ -135,7 +137,7 @@ impl TopicIds {
     }
 }
 
-/// The topics for which the response has another id than the znode, each with the znode's.
+/// The topics whose id in the response differs from the id in their znode. Each is returned with the znode's id.
 fn known_under_other_ids<'a>(topics: &'a [AssignedTopic], answer: &MetadataResponse) -> Vec<(&'a str, TopicId)> {
     let described = answer.topics.iter().filter(|topic| !topic.topic_id.is_nil());
     let known: BTreeMap<&str, TopicId> = described
@@ -149,19 +151,19 @@ fn known_under_other_ids<'a>(topics: &'a [AssignedTopic], answer: &MetadataRespo
 async fn find_mismatches(
     link: &mut BrokerLink,
     topics: &[AssignedTopic],
-    own: NodeId,
+    controller_id: NodeId,
     broker_id: NodeId,
 ) -> Result<TopicIdMismatches, ChannelError> {
     let mut mismatches = TopicIdMismatches::default();
-    for request in build_fetch_requests(topics, own, broker_id) {
-        let answer = link.ask(&request, FETCH_VERSION, own).await?;
+    for request in build_fetch_requests(topics, controller_id, broker_id) {
+        let answer = link.ask(&request, FETCH_VERSION, controller_id).await?;
         mismatches.record_response(&answer)?;
     }
     Ok(mismatches)
 }
 
 /// The Fetch requests that cover all replicas of a broker whose topics have an id.
-fn build_fetch_requests(topics: &[AssignedTopic], own: NodeId, broker_id: NodeId) -> Vec<FetchRequest> {
+fn build_fetch_requests(topics: &[AssignedTopic], controller_id: NodeId, broker_id: NodeId) -> Vec<FetchRequest> {
     let mut replicas = Vec::new();
     for (id, topic) in topics.iter().filter_map(|topic| Some((topic.id?, topic))) {
         let of_topic = topic.replicas.iter().filter(|(_, brokers)| brokers.contains(&broker_id));
@@ -178,7 +180,7 @@ fn build_fetch_requests(topics: &[AssignedTopic], own: NodeId, broker_id: NodeId
             Some(FetchTopic::default().with_topic_id(to_kafka(id.0)).with_partitions(partitions))
         });
         // Without a session, and answered at once.
-        let request = FetchRequest::default().with_replica_id(broker(own)).with_session_epoch(-1);
+        let request = FetchRequest::default().with_replica_id(broker(controller_id)).with_session_epoch(-1);
         request.with_max_wait_ms(0).with_min_bytes(0).with_topics(topics.collect())
     });
     requests.collect()
@@ -217,13 +219,13 @@ impl TopicIdMismatches {
         Ok(())
     }
 
-    /// What differs and what to do, as half a sentence that follows "broker 1".
+    /// What differs and what to do, as a clause for a message about the broker. `None` if nothing differs.
     fn describe(&self, topics: &[AssignedTopic], broker: NodeId) -> Option<String> {
         let with_ids = || topics.iter().filter_map(|topic| Some((topic, topic.id?)));
         let replicas = || {
             with_ids().flat_map(move |(topic, id)| {
-                let own = topic.replicas.iter().filter(move |(_, brokers)| brokers.contains(&broker));
-                own.map(move |(partition, _)| (&topic.name, (id, *partition)))
+                let hosted = topic.replicas.iter().filter(move |(_, brokers)| brokers.contains(&broker));
+                hosted.map(move |(partition, _)| (&topic.name, (id, *partition)))
             })
         };
         let directories = |among: &BTreeSet<(TopicId, PartitionId)>| {
@@ -275,9 +277,9 @@ pub(super) fn format_topic_list(topics: impl Iterator<Item = (impl fmt::Display,
     abbreviate_list(&names, NAMED_MAX, names.len())
 }
 
-/// The topics for which the broker refuses requests because its replicas belong to others, and what to do: half a
-/// sentence that follows "broker 1". This happens for example if it was down when the others were checked. The replicas
-/// stay as they are.
+/// Describes the topics that the broker has refused because it keeps their replicas under other topic ids, and what to
+/// do, as a clause for a message about the broker. This happens for example if it was down when the other brokers were
+/// checked. The replicas stay as they are.
 pub(super) fn describe_id_conflicts(answer: &LeaderAndIsrResponse, request: &LeaderAndIsrRequest) -> Option<String> {
     let refused = answer.topics.iter().filter(|topic| {
         topic.partition_errors.iter().any(|partition| partition.error_code == KafkaError::InconsistentTopicId.code())

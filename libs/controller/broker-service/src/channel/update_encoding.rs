@@ -1,5 +1,5 @@
-//! UpdateMetadata is the same for all brokers except for eight bytes, their epoch, and has 50 MB for a million
-//! partitions. So it is encoded once, and kept until it was sent to all of them.
+//! Encodes an UpdateMetadata request once for all brokers, and keeps the bytes until it has been sent to all of them.
+//! The request takes 50 MB for a million partitions, and differs only in the eight bytes of the broker epoch.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -25,17 +25,18 @@ fn epoch_range(version: i16) -> Range<usize> {
 #[derive(Debug)]
 pub(super) struct EncodedUpdate {
     request: UpdateMetadataRequest,
-    /// In the version before Kafka 3.4, and in the newest.
+    /// The encoded request: first in the version for brokers before Kafka 3.4, then in the newest version.
     bytes: [OnceCell<Bytes>; 2],
 }
 
 impl EncodedUpdate {
     fn is_of(&self, request: &UpdateMetadataRequest) -> bool {
-        let own = &self.request;
+        let cached = &self.request;
         let has_same_content =
-            Arc::ptr_eq(&own.topics, &request.topics) && Arc::ptr_eq(&own.live_brokers, &request.live_brokers);
-        let has_same_sender = own.stamp.controller == request.stamp.controller && own.stamp.mode == request.stamp.mode;
-        has_same_content && has_same_sender && own.request_type == request.request_type
+            Arc::ptr_eq(&cached.topics, &request.topics) && Arc::ptr_eq(&cached.live_brokers, &request.live_brokers);
+        let has_same_sender =
+            cached.stamp.controller == request.stamp.controller && cached.stamp.mode == request.stamp.mode;
+        has_same_content && has_same_sender && cached.request_type == request.request_type
     }
 
     /// Whether it contains the full state.
@@ -43,7 +44,7 @@ impl EncodedUpdate {
         self.request.request_type
     }
 
-    /// The body for the broker with this stamp, in three parts.
+    /// The body for the broker with this stamp, in three parts: the bytes before its epoch, the epoch, and the rest.
     pub(super) async fn encode_body_for(
         self: &Arc<Self>,
         stamp: RequestStamp,
@@ -55,7 +56,8 @@ impl EncodedUpdate {
             let encoding = tokio::task::spawn_blocking(move || this.encode(version));
             encoding.await.map_err(ChannelError::transient)?
         };
-        let bytes = self.bytes[usize::from(version == UpdateMetadataRequest::VERSION)].get_or_try_init(encode).await?;
+        let slot = if version == UpdateMetadataRequest::VERSION { &self.bytes[1] } else { &self.bytes[0] };
+        let bytes = slot.get_or_try_init(encode).await?;
         let Range { start, end } = epoch_range(version);
         let epoch = Bytes::copy_from_slice(&broker_epoch(stamp).to_be_bytes());
         Ok([bytes.slice(..start), epoch, bytes.slice(end..)])
@@ -74,7 +76,7 @@ impl EncodedUpdate {
 pub(super) struct EncodingCache(Mutex<Vec<Weak<EncodedUpdate>>>);
 
 impl EncodingCache {
-    /// A request as it is queued for one broker.
+    /// Turns a request into a message for one broker's queue. An UpdateMetadata shares its encoding with other brokers.
     pub(super) fn message(&self, request: BrokerRequest) -> QueuedMessage {
         match request {
             BrokerRequest::UpdateMetadata(request) => {

@@ -1,20 +1,23 @@
 //! Which brokers may read the log, and register in KRaft mode, while a migration runs.
 //!
 //! A broker in KRaft mode sets aside every replica that its first metadata lacks, or has with another topic id. It does
-//! not wait for its registration (`BrokerServer.startup`; seen with Kafka 4.4), so refusing that protects nothing. Instead
-//! **a broker gets the log only once it is registered in KRaft mode**, which it is not in these cases:
+//! that without waiting for its registration (`BrokerServer.startup`; seen with Kafka 4.4), so refusing the
+//! registration alone protects nothing. Instead, **a broker gets the log only once it is registered in KRaft mode**,
+//! and that registration is refused in these cases:
 //!
 //! | the broker | what it would set aside |
 //! | --- | --- |
-//! | comes before the copy | every replica, because the log has no topics yet |
+//! | starts before the copy | every replica, because the log has no topics yet |
 //! | has replicas, and its topic ids were never compared | those with another id |
-//! | has records already | topics that are missing in the log of an earlier attempt, which it would take for ours |
+//! | already has a metadata log | topics that are missing in that log of an earlier attempt, which it would take for ours |
 //!
-//! Brokers with migration settings ask for the log too, and Kafka's controllers give it to them. They don't use it, and
-//! if they had it, the last case could not be recognized: offsets and epochs of two attempts may be the same.
+//! Brokers with migration settings fetch the log too, and Kafka's controllers give it to them. We don't: they have no
+//! use for it, and if they had it, we could not recognize the last case, because two attempts may have the same offsets
+//! and epochs.
 //!
-//! Beside brokers before Kafka 3.5, one in KRaft mode must also run with the Java agent (`docs/guides/old-releases.md`), at every start. Without
-//! a registration it stays fenced, so it neither leads a partition nor coordinates a group.
+//! While the cluster has brokers before Kafka 3.5, a broker in KRaft mode must also run with the Java agent, at every
+//! start (`docs/guides/old-releases.md`). Otherwise it is not registered and stays fenced, so it neither leads a
+//! partition nor coordinates a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,7 +41,7 @@ const APPLICANT_KEPT: Duration = Duration::from_secs(300);
 /// How long a registration waits for its broker's next request for the log. Brokers ask twice a second.
 const ASKS_WITHIN: Duration = Duration::from_secs(2);
 
-/// How often it checks for that request.
+/// How often a waiting registration checks for that request.
 const ADMISSION_POLL: Duration = Duration::from_millis(20);
 
 /// A broker that asks for the log, and is not registered in KRaft mode.
@@ -53,6 +56,7 @@ struct LogApplicant {
 
 /// Applies this module's rules.
 pub(super) struct BrokerAdmission {
+    /// The brokers whose topic ids were never compared with the log's.
     uncompared: CurrentBrokers,
     /// The brokers that are known to be in `/brokers/ids`.
     in_zookeeper: CurrentBrokers,
@@ -62,15 +66,16 @@ pub(super) struct BrokerAdmission {
     without_agent: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
-/// Whether the registered run of a broker may have the log. Tools ask without an id.
+/// Whether the registered run of a broker may read the log. Tools always may; they fetch with a negative id.
 fn may_read(image: &MetadataImage, id: NodeId) -> bool {
-    // Only its first records say whether a log is for a migration, and a request that waits for them would get them.
+    // Only the log's first records say whether it is for a migration. Until they exist, assume that it is, because a
+    // waiting fetch would get them as soon as they are written.
     let may_be_migrating = image.features().metadata_version().is_none()
         || matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration);
     id.0 < 0 || !may_be_migrating || image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker)
 }
 
-/// Applies the table to a registration in KRaft mode. `has_a_log` is `None` if the broker has not asked for the log.
+/// Checks a registration in KRaft mode by this module's table. `has_a_log` is `None` if the broker has not fetched yet.
 fn check_kraft_mode(
     image: &MetadataImage,
     id: NodeId,
@@ -80,7 +85,8 @@ fn check_kraft_mode(
     if may_read(image, id) {
         return Ok(());
     }
-    // The registrar refuses this too, but it may decide after the copy, whose topics the next rule has not seen.
+    // The registrar refuses this too, but it may only decide after the copy. By then the next rule would have been
+    // checked against an image without topics.
     if image.zk_migration_state() == ZkMigrationState::PreMigration {
         return Err(RegistrationRefusal::NotBeforeTheCopy);
     }
@@ -109,7 +115,7 @@ impl BrokerAdmission {
     /// Checks whether a broker that asks to be registered in KRaft mode has the agent, if it needs it.
     ///
     /// # Errors
-    /// It lacks it.
+    /// The broker needs the agent, and was started without it.
     pub(super) fn check_agent(&self, id: NodeId, has_agent: bool) -> Result<(), RegistrationRefusal> {
         if has_agent || !self.oldest_release.get().needs_agent() {
             self.without_agent().remove(&id);
@@ -119,8 +125,10 @@ impl BrokerAdmission {
         Err(RegistrationRefusal::AgentMissing)
     }
 
-    /// Whether the process that asks as this broker gets the log. One that has gone back to ZooKeeper mode asks before its
-    /// registration has replaced that of its run in KRaft mode, but only after it has created its znode.
+    /// Whether the process that fetches with this broker id gets the log.
+    ///
+    /// A broker that has gone back to ZooKeeper mode fetches while the log still has its fenced registration from KRaft
+    /// mode. It is recognized by its znode, which it creates before its first fetch.
     pub(super) fn may_fetch(&self, image: &MetadataImage, id: NodeId) -> bool {
         let is_fenced = image.cluster().broker(id).is_some_and(|broker| broker.fenced);
         may_read(image, id) && !(is_fenced && (self.in_zookeeper)().contains(&id))
@@ -132,18 +140,18 @@ impl BrokerAdmission {
 
     /// Notes a request for the log.
     pub(super) fn note_fetch(&self, image: &MetadataImage, id: NodeId, has_a_log: bool) {
-        let asked = Instant::now();
+        let now = Instant::now();
         let mut applicants = self.applicants();
         let before = applicants.remove(&id);
         if may_read(image, id) {
             return;
         }
         if before.is_none() {
-            applicants.retain(|_, applicant| asked.duration_since(applicant.last_fetch_at) < APPLICANT_KEPT);
+            applicants.retain(|_, applicant| now.duration_since(applicant.last_fetch_at) < APPLICANT_KEPT);
         }
         let refusal = match before.filter(|before| before.has_a_log == has_a_log) {
             Some(before) => before.refusal,
-            // With a later epoch it follows none of our leaders, and so never asks to be registered.
+            // Report it now. If it knows a later epoch, it follows none of our leaders, and so never asks to register.
             None if has_a_log => {
                 let refusal = RegistrationRefusal::LogOfAnotherAttempt;
                 tracing::warn!(code = %refusal.code().about(id), broker = %id, %refusal, "a broker does not get the log");
@@ -151,14 +159,14 @@ impl BrokerAdmission {
             }
             None => None,
         };
-        applicants.insert(id, LogApplicant { has_a_log, refusal, last_fetch_at: asked });
+        applicants.insert(id, LogApplicant { has_a_log, refusal, last_fetch_at: now });
     }
 
     /// Checks a request to be registered in KRaft mode. It waits for the broker's next request for the log, because the
     /// last one may be from the process that ran in ZooKeeper mode.
     ///
     /// # Errors
-    /// A case of this module's table; or it can't be told yet, and the broker will ask again.
+    /// A case in this module's table applies; or the broker has not fetched in time, and will ask again.
     pub(super) async fn check_kraft_mode(&self, image: &MetadataImage, id: NodeId) -> Result<(), RegistrationRefusal> {
         let began = Instant::now();
         let uncompared = (self.uncompared)();

@@ -2,8 +2,8 @@
 
 use kafka_wire::server::{ListenerRefusal, Request, RequestCaller, Response};
 
-/// Learns of every answer and refusal that a client gets, but not of those for the brokers' and controllers' own requests.
-/// It is called before the response is sent, so it must be cheap.
+/// Is notified of every answer and refusal that a client gets. Requests that brokers and controllers send for
+/// themselves are left out. It is called before the response is sent, so it must be cheap.
 pub trait AnswerObserver: Send + Sync {
     /// A client gets this response. If a broker has forwarded the request, `client` is the original one.
     fn note_answer(&self, client: &RequestCaller, request: &Request, version: i16, response: &Response);

@@ -1,9 +1,9 @@
-//! Finds out whether the brokers keep a client's address out. They can't do that for a client of a controller, because they see
-//! the controller's address, or nothing at all.
+//! Finds out whether the brokers ban a client's address. The brokers can't enforce that themselves for a client of a
+//! controller, because they see only the controller's address, or no request at all.
 //!
-//! A broker must never be locked out, and it may reach a controller from an address that it does not advertise. So only a ban that
-//! the operator has written into the controllers' file, and can take out again, closes the connection at once. Lists of admitted hosts
-//! don't apply at the controllers' own listener, where brokers also send clients' requests.
+//! A broker must never be locked out, and it may connect from an address that it does not advertise. So a connection is
+//! closed at once only for a ban in the controllers' own file, which the operator can remove again. Allow-lists don't
+//! apply at the controllers' own listener, because brokers forward their clients' requests there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// How long the addresses of a name are kept, or the fact that it has none.
+/// How long the result of a DNS lookup is cached, even if it has failed.
 const RESOLVED_FOR: Duration = Duration::from_secs(30);
 
 const LOOKUP_MAX: Duration = Duration::from_secs(2);
@@ -38,15 +38,21 @@ impl BannedHosts {
         Self { from_files, names: Mutex::default() }
     }
 
-    /// The ban if any broker refuses connections from `address`, unless a broker advertises it.
+    /// The ban on `address`, if any broker refuses connections from it. An address that a broker advertises is never
+    /// banned.
     pub(super) async fn find_ban(&self, image: &MetadataImage, address: IpAddr, is_relay: bool) -> Option<HostBan> {
         let address = address.to_canonical();
         let mut is_refused = false;
         for limits in self.limits_in_effect(image) {
-            is_refused |= match limits.admits_others() || !is_relay {
-                true => self.is_listed(&limits, address, |limit| limit == 0).await,
-                false => !self.is_listed(&limits, address, |limit| limit > 0).await,
+            let uses_allow_list = !limits.admits_others() && is_relay;
+            let refuses = if uses_allow_list {
+                !self.is_listed(&limits, address, |limit| limit > 0).await
+            } else {
+                self.is_listed(&limits, address, |limit| limit == 0).await
             };
+            if refuses {
+                is_refused = true;
+            }
         }
         let advertised = || image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
         if !is_refused || self.is_any_of(advertised().map(|endpoint| endpoint.host.as_str()).collect(), address).await {
@@ -56,8 +62,8 @@ impl BannedHosts {
         if is_in_file { Some(HostBan::Total) } else { Some(HostBan::AsClient) }
     }
 
-    async fn is_listed(&self, limits: &AddressLimits, address: IpAddr, is_meant: fn(u32) -> bool) -> bool {
-        let hosts = limits.hosts().into_iter().filter(|(_, limit)| is_meant(*limit));
+    async fn is_listed(&self, limits: &AddressLimits, address: IpAddr, matches_limit: fn(u32) -> bool) -> bool {
+        let hosts = limits.hosts().into_iter().filter(|(_, limit)| matches_limit(*limit));
         self.is_any_of(hosts.map(|(host, _)| host).collect(), address).await
     }
 
@@ -78,7 +84,8 @@ impl BannedHosts {
         if of_brokers.is_empty() { [default].into() } else { of_brokers }
     }
 
-    /// Only the first use of a name waits for the resolver, and only for that name. Later ones get its last addresses.
+    /// The addresses of `host`. Only the first use of a name waits for DNS. Later uses get the cached addresses, which
+    /// are refreshed in the background.
     async fn resolve(&self, host: &str) -> Vec<IpAddr> {
         if let Some(address) = parse_address(host) {
             return vec![address];

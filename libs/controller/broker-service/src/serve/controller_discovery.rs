@@ -1,14 +1,14 @@
 //! Makes brokers without migration settings find their controller, and prove it.
 //!
-//! They remember the address of the last controller that they asked, separately for ISRs and for producer ids, and it
-//! can be long outdated. As long as the broker at that address runs in ZooKeeper mode, it redirects them. Once it runs
-//! in KRaft mode it does not, and they would keep asking it: ISRs would not grow, and new producers would get no ids.
-//! So each of them is made to ask while all brokers still run in ZooKeeper mode.
+//! Such a broker caches the address of the last controller that it asked, separately for ISRs and for producer ids, and
+//! that address can be long outdated. As long as the broker at that address runs in ZooKeeper mode, it redirects the
+//! caller. In KRaft mode it does not, so the caller would keep asking it: ISRs would not grow, and new producers would
+//! get no ids. So each broker is made to send both requests while all brokers still run in ZooKeeper mode.
 //!
-//! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
-//! reaches this controller is prompted for an ISR ([`decisions::trigger_alter_partition`]), and only once after each start. A broker with
-//! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no existing ISR is touched. Brokers that the operator has
-//! left out are not asked anything.
+//! Producer ids come first, because that request changes no partition. Once a broker has shown in that way that it
+//! reaches this controller, it is *prompted*: made to ask for an ISR change ([`decisions::trigger_alter_partition`]).
+//! That happens only once after each start. A broker with protocol 2.8 never asks for producer ids, so it is prompted
+//! with an empty topic, and no existing ISR is touched. Brokers that the operator has left out are not asked anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,11 +42,11 @@ use crate::write::MetadataWriter;
 /// How often to check which brokers have not asked yet.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest wait at the gate, which is closed while ZooKeeper is far behind. The next check tries again.
+/// How long a write waits while ZooKeeper is too far behind the log. After that, the next check tries again.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(5);
 
-/// A broker asks for a block of 1,000 producer ids once it has handed out 900 of the last one, and may have prefetched
-/// another block (`RPCProducerIdManager`).
+/// The most producer ids that are used up to make a broker ask for more. It asks for a block of 1,000 once it has
+/// handed out 900 of the last one, and may have prefetched another block (`RPCProducerIdManager`).
 const PRODUCER_IDS_MAX: usize = 2_500;
 
 /// The number of requests that are sent before the first response is read.
@@ -68,7 +68,7 @@ struct RunEvidence {
 }
 
 impl RunEvidence {
-    /// What this run has proved: nothing, if it is another run than before.
+    /// The entry for this run of broker `id`. An entry from an earlier run is reset.
     fn evidence_of(all: &mut BTreeMap<NodeId, Self>, id: NodeId, epoch: BrokerEpoch) -> &mut Self {
         let nothing = Self { epoch, requests: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
         let evidence = all.entry(id).or_insert(nothing);
@@ -92,7 +92,7 @@ pub(super) enum RequestKind {
     ProducerIds,
 }
 
-/// The brokers that have asked.
+/// Records which requests each broker has sent to this controller.
 #[derive(Default)]
 pub(super) struct DiscoveryLog(Mutex<BTreeMap<NodeId, RunEvidence>>);
 
@@ -101,11 +101,11 @@ impl DiscoveryLog {
         self.0.lock()
     }
 
-    /// A broker has asked, and was answered.
-    pub(super) fn note_request(&self, id: NodeId, epoch: BrokerEpoch, question: RequestKind) {
+    /// Records that a broker has sent a request of this kind, and that it has succeeded.
+    pub(super) fn note_request(&self, id: NodeId, epoch: BrokerEpoch, kind: RequestKind) {
         let mut all = self.all();
         let requests = &mut RunEvidence::evidence_of(&mut all, id, epoch).requests;
-        match question {
+        match kind {
             RequestKind::Isr => requests.isr = true,
             RequestKind::ProducerIds => requests.producer_ids = true,
         }
@@ -168,17 +168,17 @@ fn brokers_without_migration_flag(
 }
 
 impl DiscoveryTrigger<'_> {
-    /// Checks again and again while this controller leads. Runs until it is dropped.
+    /// Periodically makes brokers send their missing requests, while this controller leads. Runs until it is dropped.
     pub(super) async fn watch(&self) {
-        let mut conversations = FuturesUnordered::new();
-        let mut spoken_with = BTreeSet::new();
+        let mut attempts = FuturesUnordered::new();
+        let mut in_progress = BTreeSet::new();
         let mut has_waited = false;
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                Some(id) = conversations.next() => {
-                    spoken_with.remove(&id);
+                Some(id) = attempts.next() => {
+                    in_progress.remove(&id);
                     continue;
                 }
                 _ = ticks.tick() => {}
@@ -187,23 +187,25 @@ impl DiscoveryTrigger<'_> {
                 // The next leader may have another address. The brokers will find it, because this one responds that it
                 // is not the controller.
                 self.discoveries.all().clear();
-                conversations.clear();
-                spoken_with.clear();
+                attempts.clear();
+                in_progress.clear();
                 has_waited = false;
                 continue;
             }
 
             // A broker that has not heard of this controller yet would ask the old one.
             let brokers = if has_waited { self.list_informed().0 } else { self.wait_until_all_informed().await };
-            has_waited |= !brokers.is_empty();
+            if !brokers.is_empty() {
+                has_waited = true;
+            }
             self.prompt(&brokers).await;
             self.clean_up().await;
 
-            for (id, epoch, at) in brokers {
+            for (id, epoch, endpoint) in brokers {
                 let requests = self.discoveries.read_requests(id, epoch);
                 let has_asked = requests.reported_controller == Some(self.own) && requests.producer_ids;
-                if !has_asked && spoken_with.insert(id) {
-                    conversations.push(self.trigger_producer_id_request(id, epoch, at));
+                if !has_asked && in_progress.insert(id) {
+                    attempts.push(self.trigger_producer_id_request(id, epoch, endpoint));
                 }
             }
         }
@@ -214,8 +216,8 @@ impl DiscoveryTrigger<'_> {
         let (mut informed, mut others) = self.list_informed();
         let began = Instant::now();
         while !informed.is_empty() && others > 0 && began.elapsed() < FULL_STATE_WAIT_MAX {
-            // Until all of a hundred brokers have asked, they hand out 100,000 producer ids. Partitions that have
-            // just got another leader must not wait for that.
+            // A hundred brokers hand out 100,000 producer ids before all of them have asked. That load must not
+            // delay the full state, which partitions with a new leader are waiting for.
             tokio::time::sleep(FULL_STATE_POLL).await;
             (informed, others) = self.list_informed();
         }
@@ -223,8 +225,8 @@ impl DiscoveryTrigger<'_> {
     }
 
     /// Returns `id` when the attempt has ended. If it has failed, the next check tries again.
-    async fn trigger_producer_id_request(&self, id: NodeId, epoch: BrokerEpoch, at: ListenerEndpoint) -> NodeId {
-        if let Err(reason) = self.query_and_drain_producer_ids(id, epoch, &at).await {
+    async fn trigger_producer_id_request(&self, id: NodeId, epoch: BrokerEpoch, endpoint: ListenerEndpoint) -> NodeId {
+        if let Err(reason) = self.query_and_drain_producer_ids(id, epoch, &endpoint).await {
             tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
         }
         id
@@ -238,7 +240,7 @@ impl DiscoveryTrigger<'_> {
         brokers
     }
 
-    /// Those of them that have the full state, and the number of the others.
+    /// The brokers to prove that have accepted the full state, and the number of those that have not.
     fn list_informed(&self) -> (Vec<(NodeId, BrokerEpoch, ListenerEndpoint)>, usize) {
         let deliveries = self.deliveries.snapshot();
         let is_informed = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
@@ -247,7 +249,7 @@ impl DiscoveryTrigger<'_> {
         (informed, others.len())
     }
 
-    /// Prompts those of `brokers` for an ISR change that are due.
+    /// Prompts each of `brokers` that is due, so that it asks for an ISR change.
     async fn prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) {
         let image = self.log.image();
         let left_out = (self.left_out)();
@@ -275,7 +277,7 @@ impl DiscoveryTrigger<'_> {
         let decide = |image: &MetadataImage| {
             Ok(plan_isr_prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
         };
-        // If the outcome is unknown, a second prompt may follow. It leaves alone the ISR that the first one has shrunk.
+        // If the outcome is unknown, a second prompt may follow. It does not touch the ISR that the first has shrunk.
         match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
             Ok(prompted) => {
                 for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
@@ -286,7 +288,7 @@ impl DiscoveryTrigger<'_> {
         }
     }
 
-    /// Deletes the topics of prompts that are no longer needed.
+    /// Deletes the empty topics that were created for prompts, once they are no longer needed.
     async fn clean_up(&self) {
         let awaited = self
             .brokers_to_prove()
@@ -296,14 +298,14 @@ impl DiscoveryTrigger<'_> {
     }
 
     /// Asks a broker which controller it names to clients, and for its `min.insync.replicas`. Then uses up producer
-    /// ids, without any producer, until it asks for more. There are more than enough of them.
+    /// ids until the broker asks for more. Wasting them is harmless, because they have 64 bits.
     async fn query_and_drain_producer_ids(
         &self,
         id: NodeId,
         epoch: BrokerEpoch,
-        at: &ListenerEndpoint,
+        endpoint: &ListenerEndpoint,
     ) -> Result<(), ChannelError> {
-        let mut connection = BrokerConnection::open(at, &self.relays.channel, self.own).await?;
+        let mut connection = BrokerConnection::open(endpoint, &self.relays.channel, self.own).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
         let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
@@ -312,7 +314,9 @@ impl DiscoveryTrigger<'_> {
             protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
         self.discoveries.note(id, epoch, |evidence| {
             evidence.requests.reported_controller = Some(node(answer.controller_id));
-            evidence.requests.producer_ids |= has_own_ids;
+            if has_own_ids {
+                evidence.requests.producer_ids = true;
+            }
             evidence.min_in_sync = if has_own_ids { None } else { min_in_sync };
         });
 
@@ -331,7 +335,7 @@ impl DiscoveryTrigger<'_> {
     }
 }
 
-/// Deletes the topics of prompts, except those that one of the `awaited` brokers still needs.
+/// Deletes the empty topics that were created for prompts, except those that one of the `awaited` brokers still needs.
 pub(super) async fn delete_topics_of_prompts(
     log: &dyn MetadataLog,
     writer: &MetadataWriter,

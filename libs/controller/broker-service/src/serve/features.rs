@@ -22,9 +22,9 @@ pub(super) fn api_versions(image: &MetadataImage, migrates: bool, request_versio
     });
     // The last record in the image (Kafka: `FinalizedFeatures.epoch`).
     let epoch = image.position().last().map_or(-1, |last| last.0);
-    // Only brokers without migration settings send this, and to another listener.
-    let asked_here = advertised_api_versions().filter(|api| api.api_key != ControlledShutdownRequest::KEY);
-    let response = ApiVersionsResponse::default().with_api_keys(asked_here.collect());
+    // ControlledShutdown is not advertised: only brokers without migration settings send it, and to a relay listener.
+    let served = advertised_api_versions().filter(|api| api.api_key != ControlledShutdownRequest::KEY);
+    let response = ApiVersionsResponse::default().with_api_keys(served.collect());
     if request_version < 3 {
         return response;
     }

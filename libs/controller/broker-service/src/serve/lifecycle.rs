@@ -29,7 +29,7 @@ use self::heartbeats::HeartbeatTracker;
 use super::admission::{AGENT_FEATURE, BrokerAdmission};
 use crate::write::MetadataWriter;
 
-/// A registration is in the log within this time, or the broker retries.
+/// How long a request waits for its registration to appear in the log. After that the broker retries.
 const REGISTERED_WITHIN: Duration = Duration::from_secs(5);
 
 /// A heartbeat that asks for a change is answered once that change is written, or after this time: then the broker
@@ -94,14 +94,14 @@ impl LifecycleService {
         }
 
         self.note_heartbeat(id, leader.epoch);
-        let found = |image: &MetadataImage| {
+        let find_epoch = |image: &MetadataImage| {
             image
                 .cluster()
                 .broker(id)
                 .filter(|broker| broker.incarnation_id == incarnation_id)
                 .map(|broker| broker.epoch)
         };
-        self.wait_for_image(REGISTERED_WITHIN, found).await.map_err(KafkaError::code)
+        self.wait_for_image(REGISTERED_WITHIN, find_epoch).await.map_err(KafkaError::code)
     }
 
     /// Waits until `find` finds something in the image, while this controller leads.
@@ -116,10 +116,10 @@ impl LifecycleService {
                 if let Some(found) = find(&image) {
                     return Ok(found);
                 }
-                let now = self.writer.check_leads().await?;
+                let leadership = self.writer.check_leads().await?;
                 tokio::select! {
                     end = self.log.wait_for_commit(image.position().end_offset) => drop(end.map_err(|_| KafkaError::NotController)?),
-                    other = self.log.wait_for_leadership(Some(now)) => drop(other.map_err(|_| KafkaError::NotController)?),
+                    other = self.log.wait_for_leadership(Some(leadership)) => drop(other.map_err(|_| KafkaError::NotController)?),
                 }
             }
         };
@@ -147,7 +147,7 @@ impl LifecycleService {
             want_fence: request.want_fence,
             want_shutdown: request.want_shut_down,
         };
-        let departure = self.migration.handle_broker_heartbeat(id, heartbeat).map_err(|error| error.code())?;
+        let shutdown = self.migration.handle_broker_heartbeat(id, heartbeat).map_err(|error| error.code())?;
         self.note_heartbeat(id, leader.epoch);
 
         let own_registration = |image: &MetadataImage| {
@@ -161,19 +161,19 @@ impl LifecycleService {
         if !failed.is_empty() {
             // The broker repeats this until the response confirms that it was written.
             self.migration.note_directories_failed(id, &failed);
-            let without = |image: &MetadataImage| {
+            let without_failed_directories = |image: &MetadataImage| {
                 own_registration(image)
                     .filter(|broker| !broker.directories.iter().any(|directory| failed.contains(directory)))
             };
-            self.wait_for_image(REGISTERED_WITHIN, without).await.map_err(KafkaError::code)?;
+            self.wait_for_image(REGISTERED_WITHIN, without_failed_directories).await.map_err(KafkaError::code)?;
         }
 
         let mut registered = own_registration(&self.log.image()).ok_or(KafkaError::StaleBrokerEpoch.code())?;
-        let done = |image: &MetadataImage| {
-            own_registration(image).filter(|broker| is_heartbeat_settled(&heartbeat, departure, broker, image, id))
+        let settled = |image: &MetadataImage| {
+            own_registration(image).filter(|broker| is_heartbeat_settled(&heartbeat, shutdown, broker, image, id))
         };
-        if let Ok(then) = self.wait_for_image(DONE_WITHIN, done).await {
-            registered = then;
+        if let Ok(updated) = self.wait_for_image(DONE_WITHIN, settled).await {
+            registered = updated;
         }
         Ok(BrokerState::of(&registered, &heartbeat))
     }
@@ -226,7 +226,8 @@ impl LifecycleService {
 
     fn end_sessions(&self, epoch: KRaftLeaderEpoch, session: Duration) {
         let image = self.log.image();
-        // A fenced broker in KRaft mode may still run, so it can only go back to ZooKeeper mode once its session has expired.
+        // A fenced broker in KRaft mode may still be running. Its session is tracked too, because it can go back to
+        // ZooKeeper mode only once that session has expired.
         let may_be_running = |broker: &BrokerRegistration| {
             let sends_heartbeats = broker_registry::watched_czxid(broker.incarnation_id).is_none();
             sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)
@@ -266,19 +267,22 @@ impl BrokerState {
 /// sender, `id`, in `image`.
 fn is_heartbeat_settled(
     heartbeat: &BrokerHeartbeat,
-    departure: Option<ShutdownProgress>,
+    shutdown: Option<ShutdownProgress>,
     registered: &BrokerRegistration,
     image: &MetadataImage,
     id: NodeId,
 ) -> bool {
-    match departure {
+    match shutdown {
         Some(ShutdownProgress::MayStop) => registered.fenced,
         // The next heartbeat follows soon after the first response, and finds that the broker leads no partitions.
         Some(ShutdownProgress::MovingLeaders) => {
             registered.fenced || registered.in_controlled_shutdown && !leads(image, id)
         }
         Some(ShutdownProgress::LeadsNothing(_)) => true,
-        None => !(registered.fenced && !heartbeat.want_fence && heartbeat.has_caught_up(registered)),
+        None => {
+            let awaits_unfencing = registered.fenced && !heartbeat.want_fence && heartbeat.has_caught_up(registered);
+            !awaits_unfencing
+        }
     }
 }
 

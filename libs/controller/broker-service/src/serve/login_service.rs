@@ -1,4 +1,4 @@
-//! The service at a relay for a listener whose clients the brokers name with a principal builder of their own.
+//! The service at a relay listener where the brokers use a custom principal builder, which we can't run.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use kafka_wire::server::{HostBan, ListenerRefusal, Request, RequestCaller, Reque
 
 use super::BrokerService;
 
-/// Never treats a client as the user named like its login, because the builder may give that name to another client.
+/// Identifies a client only by its login. It is never treated as the user of the same name, because the brokers'
+/// principal builder may give that name to another client.
 pub(super) struct LoginService(pub(super) Arc<BrokerService>);
 
 fn with_login_principal(caller: &RequestCaller) -> RequestCaller {
@@ -21,7 +22,7 @@ fn with_login_principal(caller: &RequestCaller) -> RequestCaller {
 impl RequestHandler for LoginService {
     async fn answer(&self, caller: &RequestCaller, request: Request, version: i16) -> Response {
         match request {
-            // It needs no right, and a broker would take the token's owner for the user of that name.
+            // Creating a token needs no permission, and brokers would take its owner for the user of that name.
             Request::CreateDelegationToken(_) => {
                 let answer = error_response(&request, KafkaError::DelegationTokenRequestNotAllowed, version);
                 self.0.note_answer(&with_login_principal(caller), &request, version, &answer);

@@ -90,7 +90,7 @@ pub struct ServeOptions {
     pub advertised: AdvertisedVoters,
     /// This controller's own flag, `zookeeper.metadata.migration.enable`.
     pub migration_enable: bool,
-    /// A broker that was not heard for this long is fenced: `broker.session.timeout.ms`.
+    /// A broker that has sent no heartbeat for this long is fenced: `broker.session.timeout.ms`.
     pub broker_session: Duration,
     /// Authorization and defaults for clients' requests.
     pub admin: AdminOptions,
@@ -135,9 +135,9 @@ pub struct RelayEndpoints {
 pub struct RelayListener {
     /// The address that it advertises, with the security protocol of the brokers' listener.
     pub endpoint: ListenerEndpoint,
-    /// The address at which it listens, `host:port`, if that is another.
+    /// The address at which it listens, `host:port`, if that differs from the advertised one.
     pub bound_address: Option<String>,
-    /// Whether the brokers have a principal builder of their own there, so that a client is only known by its login.
+    /// Whether the brokers use a custom principal builder at that listener, so that we know a client only by its login.
     pub has_foreign_builder: bool,
     /// Its certificate, if the protocol uses TLS, and its keytab, if clients use Kerberos. Its users are ignored, because
     /// brokers check passwords.
@@ -158,7 +158,8 @@ impl RelayEndpoints {
 /// Kafka's id of this protocol (`SecurityProtocol`). Protocols with this id or a higher one use SASL.
 const SASL_PLAINTEXT: i16 = 2;
 
-/// A broker is unfenced a heartbeat after its registration, and should list the controller by then.
+/// How often the leader checks that it is listed among the brokers. A broker is unfenced one heartbeat after its
+/// registration, and should list the controller by then.
 const LISTING_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Answers the requests of brokers.
@@ -253,7 +254,7 @@ impl BrokerService {
                 let writing = self.writer.write_unprompted(WriteClass::BrokerLifecycle, |image| {
                     Ok(ControllerResult { records: decide(image), answer: () })
                 });
-                // Those that don't lead are refused, and the leader tries again.
+                // On a follower this fails, which is fine. The leader tries again at the next check.
                 _ = writing.await;
             }
         }
@@ -299,8 +300,8 @@ impl BrokerService {
         let mut evidence_for = |id: NodeId, presence: &BrokerPresence| {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
             let Some(broker) = broker else { return BrokerEvidence::default() };
-            let asks_here = watched_czxid(broker.incarnation_id).is_some();
-            let observed_requests = if asks_here {
+            let is_from_znode = watched_czxid(broker.incarnation_id).is_some();
+            let observed_requests = if is_from_znode {
                 let requests = self.discoveries.read_requests(id, broker.epoch);
                 Some(ObservedRequests { is_left_out: left_out.contains(&id), ..requests })
             } else {
@@ -320,7 +321,7 @@ impl BrokerService {
     /// Answers a request that was not forwarded.
     ///
     /// # Errors
-    /// Nothing was done.
+    /// The request has failed as a whole.
     async fn answer_direct(
         &self,
         caller: &RequestCaller,
@@ -362,7 +363,8 @@ impl BrokerService {
             }
             Request::AlterPartition(request) => {
                 let answer = partitions.alter(request, version).await;
-                // The ISRs of a broker that is always refused never grow.
+                // Only an accepted change counts as evidence, because if a broker is always refused, its ISRs never
+                // grow.
                 let mut changes = answer.topics.iter().flat_map(|topic| &topic.partitions);
                 if answer.error_code == 0 && changes.any(|change| change.error_code == 0) {
                     self.discoveries.note_request(
@@ -433,7 +435,8 @@ impl BrokerService {
         Ok(response)
     }
 
-    /// The error for a caller that lacks this permission on the cluster, after adding it to the report.
+    /// The error for a caller that lacks a permission on the cluster. If the request names a broker, the caller is also
+    /// noted for the report about that broker.
     fn report_unauthorized(&self, caller: &RequestCaller, request: &Request, version: i16) -> KafkaError {
         let (id, reads_log) = match request {
             Request::BrokerRegistration(request) => (node(request.broker_id), false),
@@ -443,8 +446,8 @@ impl BrokerService {
         };
         // Otherwise the migration would wait for a broker with the wrong user without a visible reason.
         self.migration.note_unauthorized(id, caller.principal.to_string());
-        // At CLUSTER_AUTHORIZATION_FAILED, Kafka's Raft client ends its process, and with it the broker; at this error
-        // it waits and retries (`KafkaRaftClient.handleTopLevelError`).
+        // On CLUSTER_AUTHORIZATION_FAILED, Kafka's Raft client ends its process, and with it the broker. On
+        // BROKER_NOT_AVAILABLE it waits and retries (`KafkaRaftClient.handleTopLevelError`).
         if reads_log { KafkaError::BrokerNotAvailable } else { KafkaError::ClusterAuthorizationFailed }
     }
 
@@ -493,8 +496,8 @@ impl BrokerService {
         }
     }
 
-    /// Whether a broker, a controller or our own program asks for itself, as a broker does that needs `__consumer_offsets`.
-    /// Their client id is their node id.
+    /// Whether the caller is a broker, a controller or our own program acting for itself, for example a broker that
+    /// creates `__consumer_offsets`. Such a caller has its node id as its client id.
     fn is_part_of_cluster(&self, caller: &RequestCaller) -> bool {
         let Ok(id) = caller.client_id.parse().map(NodeId) else { return false };
         let is_node = id == NodeId::NONE
@@ -504,7 +507,7 @@ impl BrokerService {
     }
 }
 
-/// Whether only the quorum's leader can answer.
+/// Whether the response says that this controller is not the quorum's leader.
 fn is_not_leader_response(answer: &DescribeQuorumResponse) -> bool {
     let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.any(|partition| partition.error_code == KafkaError::NotLeaderOrFollower.code())
@@ -550,13 +553,15 @@ impl BrokerServer {
             .map(|relays| Arc::new(VerifiedBrokers::new(relays.inter_broker_listener.clone(), relays.channel.clone())));
         for (name, listener) in relays.iter().flat_map(|relays| &relays.listeners) {
             let RelayListener { endpoint, bound_address, has_foreign_builder, security, uses_mtls } = listener;
-            let at = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
+            let bind_address = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
             let channel = relays.as_ref().map(|relays| relays.channel.clone()).unwrap_or_default();
             let log = Arc::clone(&service.log);
-            let login = match (uses_mtls, endpoint.security_protocol >= SASL_PLAINTEXT) {
-                (true, _) => ClientLogin::Certificate,
-                (false, true) => ClientLogin::Sasl,
-                (false, false) => ClientLogin::None,
+            let login = if *uses_mtls {
+                ClientLogin::Certificate
+            } else if endpoint.security_protocol >= SASL_PLAINTEXT {
+                ClientLogin::Sasl
+            } else {
+                ClientLogin::None
             };
             let verified = if matches!(login, ClientLogin::Sasl) { verified.clone() } else { None };
             let targets =
@@ -564,9 +569,11 @@ impl BrokerServer {
 
             let handler: Arc<dyn RequestHandler> =
                 if *has_foreign_builder { Arc::new(LoginService(clone_service())) } else { clone_service() };
-            let port = wire::listen_as_relay(&*network, &at, handler, limits, security.clone(), login, targets).await;
+            let port =
+                wire::listen_as_relay(&*network, &bind_address, handler, limits, security.clone(), login, targets)
+                    .await;
             ports.push(port.map_err(|reason| BindError {
-                address: at,
+                address: bind_address,
                 broker_listener: Some(name.clone()),
                 reason,
             })?);

@@ -10,9 +10,9 @@
 //! example because the active controller dies, it mistakes a part of the log for all of it. Hence two rules:
 //!
 //! - A response that does not reach the end of the log reports an unknown high watermark. The broker then waits.
-//! - The first snapshot of a broker covers the log up to its end at the time when the broker began. Its end counts as
-//!   a high watermark whatever any response contains, and the topic of every replica on the broker's disks was in the
-//!   log by then.
+//! - A broker's first snapshot reaches at least to where the log ended when the broker began to fetch. The broker takes
+//!   a snapshot's end for a high watermark, whatever any response says, and by that offset the log had the topic of
+//!   every replica on the broker's disks.
 //!
 //! For the same reason a broker gets nothing during a migration until it is registered in KRaft mode:
 //! [`super::admission`].
@@ -46,6 +46,7 @@ use super::{AdvertisedVoters, ServeOptions, now};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
+/// Kafka's fixed id of the metadata topic.
 const TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
 /// The most bytes of batches in a response, unless a single batch is larger. As with Kafka's controllers, the
@@ -68,7 +69,7 @@ struct ObserverState {
     caught_up_at: Option<TimestampMs>,
 }
 
-/// Where the log ended when a broker that needs a snapshot began, and the epoch in which this controller was leading.
+/// Where the log ended when a broker first needed a snapshot, and the epoch in which this controller was leading.
 #[derive(Debug, Clone, Copy)]
 struct CatchUpStart {
     epoch: KRaftLeaderEpoch,
@@ -106,27 +107,27 @@ impl ObserverService {
     /// Checks that this controller leads.
     async fn check_leads(&self) -> Result<LeaderAndEpoch, FetchRefusal> {
         let stopped = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
-        let now = self.log.wait_for_leadership(None).await.unwrap_or(stopped);
-        if !now.active || now.leader != Some(self.own) {
+        let leadership = self.log.wait_for_leadership(None).await.unwrap_or(stopped);
+        if !leadership.active || leadership.leader != Some(self.own) {
             // A controller that was elected but is not active yet is not reported as leader.
-            let leader = now.leader.filter(|leader| *leader != self.own);
-            return Err((KafkaError::NotLeaderOrFollower, LeaderAndEpoch { leader, ..now }));
+            let leader = leadership.leader.filter(|leader| *leader != self.own);
+            return Err((KafkaError::NotLeaderOrFollower, LeaderAndEpoch { leader, ..leadership }));
         }
-        Ok(now)
+        Ok(leadership)
     }
 
     /// Checks that this controller leads in the epoch that the observer knows.
     async fn check_leader_epoch(&self, observer_epoch: i32) -> Result<LeaderAndEpoch, FetchRefusal> {
-        let now = self.check_leads().await?;
-        match observer_epoch.cmp(&now.epoch.0) {
-            std::cmp::Ordering::Less => Err((KafkaError::FencedLeaderEpoch, now)),
-            std::cmp::Ordering::Greater => Err((KafkaError::UnknownLeaderEpoch, now)),
-            std::cmp::Ordering::Equal => Ok(now),
+        let leadership = self.check_leads().await?;
+        match observer_epoch.cmp(&leadership.epoch.0) {
+            std::cmp::Ordering::Less => Err((KafkaError::FencedLeaderEpoch, leadership)),
+            std::cmp::Ordering::Greater => Err((KafkaError::UnknownLeaderEpoch, leadership)),
+            std::cmp::Ordering::Equal => Ok(leadership),
         }
     }
 
-    fn is_other_cluster(&self, said: Option<&kafka_protocol::protocol::StrBytes>) -> bool {
-        said.is_some_and(|said| said.as_str() != self.cluster_id)
+    fn is_other_cluster(&self, claimed: Option<&kafka_protocol::protocol::StrBytes>) -> bool {
+        claimed.is_some_and(|claimed| claimed.as_str() != self.cluster_id)
     }
 
     pub(super) async fn fetch(&self, request: &FetchRequest, version: i16) -> FetchResponse {
@@ -151,11 +152,11 @@ impl ObserverService {
 
     fn endpoint_of(&self, leader: Option<NodeId>) -> Vec<fetch_response::NodeEndpoint> {
         let Some(leader) = leader else { return Vec::new() };
-        let Some(at) = self.advertised.get(&leader) else { return Vec::new() };
+        let Some(address) = self.advertised.get(&leader) else { return Vec::new() };
         let endpoint = fetch_response::NodeEndpoint::default()
             .with_node_id(broker(leader))
-            .with_host(text(&at.host))
-            .with_port(at.port.into());
+            .with_host(text(&address.host))
+            .with_port(address.port.into());
         vec![endpoint]
     }
 
@@ -170,13 +171,15 @@ impl ObserverService {
             FollowerEnd { offset: Offset(asked.fetch_offset), epoch: KRaftLeaderEpoch(asked.last_fetched_epoch) };
         let data =
             fetch_response::PartitionData::default().with_high_watermark(-1).with_records(Some(Default::default()));
-        let with_leader_info = |data: fetch_response::PartitionData, now: LeaderAndEpoch| {
+        let with_leader_info = |data: fetch_response::PartitionData, leadership: LeaderAndEpoch| {
             let leader = fetch_response::LeaderIdAndEpoch::default()
-                .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
-                .with_leader_epoch(now.epoch.0);
-            (data.with_current_leader(leader), now.leader)
+                .with_leader_id(broker(leadership.leader.unwrap_or(NodeId::NONE)))
+                .with_leader_epoch(leadership.epoch.0);
+            (data.with_current_leader(leader), leadership.leader)
         };
-        let refused = |(error, now): FetchRefusal| with_leader_info(data.clone().with_error_code(error.code()), now);
+        let refused = |(error, leadership): FetchRefusal| {
+            with_leader_info(data.clone().with_error_code(error.code()), leadership)
+        };
 
         let checked = self.check_leader_epoch(asked.current_leader_epoch).await;
         if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
@@ -184,8 +187,8 @@ impl ObserverService {
                 follower.offset > Offset::ZERO || matches!(checked, Err((KafkaError::UnknownLeaderEpoch, _)));
             self.admission.note_fetch(&self.log.image(), replica, has_a_log);
         }
-        let now = match checked {
-            Ok(now) => now,
+        let leadership = match checked {
+            Ok(leadership) => leadership,
             Err(refusal) => return refused(refusal),
         };
 
@@ -193,7 +196,7 @@ impl ObserverService {
         while !self.admission.may_fetch(&self.log.image(), replica) {
             match timeout_at(until, self.log.wait_for_commit(seen)).await {
                 Ok(Ok(end_offset)) if Instant::now() < until => seen = end_offset,
-                _ => return with_leader_info(data, now),
+                _ => return with_leader_info(data, leadership),
             }
         }
 
@@ -203,27 +206,29 @@ impl ObserverService {
                     if bytes.is_empty() && Instant::now() < until =>
                 {
                     self.note_fetch(replica, follower.offset, high_watermark);
-                    let news = async {
+                    let next_change = async {
                         tokio::select! {
                             end = self.log.wait_for_commit(high_watermark) => drop(end),
-                            leader = self.log.wait_for_leadership(Some(now)) => drop(leader),
+                            leader = self.log.wait_for_leadership(Some(leadership)) => drop(leader),
                         }
                     };
                     // Whether or not the wait timed out, the next iteration fetches again.
-                    let _ = timeout_at(until, news).await;
+                    let _ = timeout_at(until, next_change).await;
                     if let Err(refusal) = self.check_leader_epoch(asked.current_leader_epoch).await {
                         return refused(refusal);
                     }
                 }
-                Ok(FetchOutcome::Snapshot(id)) if id.end_offset < self.catch_up_start_offset(replica, now.epoch) => {
+                Ok(FetchOutcome::Snapshot(id))
+                    if id.end_offset < self.catch_up_start_offset(replica, leadership.epoch) =>
+                {
                     match timeout_at(until, self.log.renew_snapshot()).await {
                         Ok(Ok(())) => {}
                         Ok(Err(error)) => {
                             tracing::error!(%error, observer = %replica, "an observer needs a newer snapshot, but there is none yet");
-                            return refused((KafkaError::KafkaStorageError, now));
+                            return refused((KafkaError::KafkaStorageError, leadership));
                         }
                         // Nothing yet: the observer asks again.
-                        Err(_) => return with_leader_info(data, now),
+                        Err(_) => return with_leader_info(data, leadership),
                     }
                 }
                 Ok(fetched) => break fetched,
@@ -233,7 +238,7 @@ impl ObserverService {
                         ErrorKind::Corrupt => KafkaError::KafkaStorageError,
                         _ => KafkaError::UnknownServerError,
                     };
-                    return refused((code, now));
+                    return refused((code, leadership));
                 }
             }
         };
@@ -243,8 +248,10 @@ impl ObserverService {
         let data = match fetched {
             FetchOutcome::Batches { bytes, end_offset, high_watermark } => {
                 self.note_fetch(replica, follower.offset, high_watermark);
-                let known = if end_offset >= high_watermark { high_watermark.0 } else { -1 };
-                data.with_high_watermark(known).with_records(Some(bytes))
+                // Report an unknown high watermark until the response reaches the end of the log; see the module's
+                // docs.
+                let reported = if end_offset >= high_watermark { high_watermark.0 } else { -1 };
+                data.with_high_watermark(reported).with_records(Some(bytes))
             }
             FetchOutcome::Diverging { epoch, end_offset } => data.with_diverging_epoch(
                 fetch_response::EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end_offset.0),
@@ -253,35 +260,35 @@ impl ObserverService {
                 fetch_response::SnapshotId::default().with_end_offset(id.end_offset.0).with_epoch(id.epoch.0),
             ),
         };
-        with_leader_info(data, now)
+        with_leader_info(data, leadership)
     }
 
-    /// Where the log ended when this broker began. The broker keeps asking until there is a snapshot that reaches this
-    /// far, while the log grows.
+    /// Where the log ended when this broker first needed a snapshot. The offset stays fixed while the log grows, and
+    /// the broker keeps fetching until a snapshot reaches it.
     fn catch_up_start_offset(&self, replica: NodeId, epoch: KRaftLeaderEpoch) -> Offset {
-        let now = CatchUpStart { epoch, end_offset: self.log.extent().end_offset };
+        let fresh_start = CatchUpStart { epoch, end_offset: self.log.extent().end_offset };
         let mut beginnings = self.catch_up_starts.lock();
-        let beginning = beginnings.entry(replica).or_insert(now);
+        let beginning = beginnings.entry(replica).or_insert(fresh_start);
         if beginning.epoch != epoch {
             // Another controller has led since, and the broker may have got further.
-            *beginning = now;
+            *beginning = fresh_start;
         }
         beginning.end_offset
     }
 
-    /// A broker asked for the records from `end_offset` on, which the log has.
+    /// Records that a broker has fetched from `end_offset`, which is within the log, so it needs no snapshot.
     fn note_fetch(&self, replica: NodeId, end_offset: Offset, high_watermark: Offset) {
         if replica.0 < 0 {
             return;
         }
         self.catch_up_starts.lock().remove(&replica);
         let now = Instant::now();
-        let at = super::now();
+        let timestamp = super::now();
         let mut observers = self.observers.lock();
         observers.retain(|_, observer| now.duration_since(observer.fetched) < OBSERVER_SESSION_TIMEOUT);
         let before = observers.get(&replica).and_then(|observer| observer.caught_up_at);
-        let caught_up_at = if end_offset >= high_watermark { Some(at) } else { before };
-        observers.insert(replica, ObserverState { end_offset, fetched: now, fetched_at: at, caught_up_at });
+        let caught_up_at = if end_offset >= high_watermark { Some(timestamp) } else { before };
+        observers.insert(replica, ObserverState { end_offset, fetched: now, fetched_at: timestamp, caught_up_at });
     }
 
     pub(super) async fn fetch_snapshot(&self, request: &FetchSnapshotRequest) -> FetchSnapshotResponse {
@@ -307,19 +314,19 @@ impl ObserverService {
             )
             .with_position(asked.position);
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, BYTES_MAX);
-        let (data, now) = match self.check_leader_epoch(asked.current_leader_epoch).await {
-            Err((error, now)) => (data.with_error_code(error.code()), now),
-            Ok(now) => match self.read_snapshot_piece(id, asked.position, bytes_max).await {
+        let (data, leadership) = match self.check_leader_epoch(asked.current_leader_epoch).await {
+            Err((error, leadership)) => (data.with_error_code(error.code()), leadership),
+            Ok(leadership) => match self.read_snapshot_piece(id, asked.position, bytes_max).await {
                 Ok(SnapshotPiece { size, bytes }) => {
-                    (data.with_size(i64::try_from(size).unwrap_or(i64::MAX)).with_unaligned_records(bytes), now)
+                    (data.with_size(i64::try_from(size).unwrap_or(i64::MAX)).with_unaligned_records(bytes), leadership)
                 }
-                Err(error) => (data.with_error_code(error.code()), now),
+                Err(error) => (data.with_error_code(error.code()), leadership),
             },
         };
 
         let leader = fetch_snapshot_response::LeaderIdAndEpoch::default()
-            .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
-            .with_leader_epoch(now.epoch.0);
+            .with_leader_id(broker(leadership.leader.unwrap_or(NodeId::NONE)))
+            .with_leader_epoch(leadership.epoch.0);
         let topic = fetch_snapshot_response::TopicSnapshot::default()
             .with_name(topic_name(METADATA_TOPIC))
             .with_partitions(vec![data.with_current_leader(leader)]);
@@ -360,10 +367,10 @@ impl ObserverService {
 
         let data = describe_quorum_response::PartitionData::default();
         let data = match self.check_leads().await {
-            Err((_, now)) => data
+            Err((_, leadership)) => data
                 .with_error_code(KafkaError::NotLeaderOrFollower.code())
-                .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
-                .with_leader_epoch(now.epoch.0)
+                .with_leader_id(broker(leadership.leader.unwrap_or(NodeId::NONE)))
+                .with_leader_epoch(leadership.epoch.0)
                 .with_high_watermark(-1),
             Ok(leads) => {
                 let high_watermark = self.log.extent().end_offset;
@@ -408,7 +415,7 @@ impl ObserverService {
         }
         let leader = match self.check_leads().await {
             Ok(_) => Some(self.own),
-            Err((_, now)) => now.leader,
+            Err((_, leadership)) => leadership.leader,
         };
         let controllers = self.advertised.iter().map(|(id, at)| {
             DescribeClusterBroker::default()
@@ -426,17 +433,17 @@ impl ObserverService {
     }
 
     fn voters(&self, high_watermark: Offset, version: i16) -> Vec<describe_quorum_response::ReplicaState> {
-        let at = now();
+        let timestamp = now();
         let voters = self.log.voters();
         voters
             .iter()
             .map(|member| {
                 let end = if member.id == self.own { Some(high_watermark) } else { member.end_offset };
-                let heard = member
+                let last_fetch_at = member
                     .since_last_message
-                    .map(|silent| at.0 - i64::try_from(silent.as_millis()).unwrap_or(i64::MAX));
+                    .map(|silent| timestamp.0 - i64::try_from(silent.as_millis()).unwrap_or(i64::MAX));
                 let is_caught_up = end.is_some_and(|end| end >= high_watermark);
-                let caught_up = if is_caught_up { heard } else { None };
+                let caught_up = if is_caught_up { last_fetch_at } else { None };
                 let directory = match member.directory_id {
                     Some(id) if version >= 2 => to_kafka(id.0),
                     _ => uuid::Uuid::nil(),
@@ -445,7 +452,7 @@ impl ObserverService {
                     .with_replica_id(broker(member.id))
                     .with_replica_directory_id(directory)
                     .with_log_end_offset(end.map_or(-1, |end| end.0))
-                    .with_last_fetch_timestamp(heard.unwrap_or(-1))
+                    .with_last_fetch_timestamp(last_fetch_at.unwrap_or(-1))
                     .with_last_caught_up_timestamp(caught_up.unwrap_or(-1))
             })
             .collect()
@@ -469,12 +476,12 @@ impl ObserverService {
 /// The only partition in a Fetch; `None` if the request contains anything else.
 fn only_partition(request: &FetchRequest, version: i16) -> Option<&FetchPartition> {
     let [topic] = &request.topics[..] else { return None };
-    let ours = match version >= 13 {
+    let is_metadata_topic = match version >= 13 {
         true => topic.topic_id == to_kafka(TOPIC_ID),
         false => topic.topic.as_str() == METADATA_TOPIC,
     };
     match &topic.partitions[..] {
-        [asked] if ours && asked.partition == 0 => Some(asked),
+        [asked] if is_metadata_topic && asked.partition == 0 => Some(asked),
         _ => None,
     }
 }

@@ -146,7 +146,7 @@ impl PartitionService {
         let mut zk_presence = self.migration.watch_live_brokers();
         let mut elections = Mutex::<ElectionScanner>::default();
         let mut last_periodic_check = tokio::time::Instant::now();
-        while let Ok(now) = self.log.wait_for_leadership(None).await {
+        while let Ok(leadership) = self.log.wait_for_leadership(None).await {
             if last_periodic_check.elapsed() >= self.unclean.check_interval {
                 last_periodic_check = tokio::time::Instant::now();
                 elections.get_mut().reconsider_leaderless();
@@ -155,8 +155,8 @@ impl PartitionService {
             // Changes from here on count as new.
             zk_presence.mark_unchanged();
             let ended = self.migration.ended_broker_runs(&image);
-            let next_check_in = match now.active {
-                true => self.elect(now.epoch, &elections).await,
+            let next_check_in = match leadership.active {
+                true => self.elect(leadership.epoch, &elections).await,
                 false => {
                     // A follower must not keep an old image in memory.
                     elections = Mutex::default();
@@ -167,7 +167,8 @@ impl PartitionService {
             let Some(next_check_in) = next_check_in else { continue };
             let next_check_in =
                 next_check_in.min(self.unclean.check_interval.saturating_sub(last_periodic_check.elapsed()));
-            if self.wait_for_election_cause(now, &image, &ended, &mut zk_presence, next_check_in).await.is_err() {
+            if self.wait_for_election_cause(leadership, &image, &ended, &mut zk_presence, next_check_in).await.is_err()
+            {
                 return;
             }
         }
@@ -226,7 +227,7 @@ impl PartitionService {
             let fitness = ClusterFitness { image, in_zookeeper: Some(&alive) };
             let mut elections = elections.lock();
             let records = elections.find_due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
-            // A broker that is down keeps its partitions until it is fenced.
+            // A broker that is down keeps its partitions until it is fenced, so more elections will follow then.
             let is_gone = |id, broker: &BrokerRegistration| {
                 broker.is_migrating_zk_broker && !broker.fenced && !alive.contains(&id)
             };
@@ -234,8 +235,8 @@ impl PartitionService {
             Ok(ControllerResult { records, answer })
         };
         match self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await {
-            Ok((0, more_will_be)) => {
-                if !more_will_be {
+            Ok((0, awaits_fencing)) => {
+                if !awaits_fencing {
                     self.migration.note_leaders_elected(epoch);
                 }
                 Some(self.unclean.check_interval)
@@ -245,48 +246,49 @@ impl PartitionService {
                 None
             }
             Err(error) => {
-                // Before the copy there is nothing to elect. The gate learns a little later than the log that the copy
-                // is done.
+                // This is expected before the copy, when there is nothing to elect, and for a moment after it, because
+                // the writer learns a little later than the log that the copy is done.
                 tracing::debug!(%error, "no leaders were elected");
                 Some(REFUSED_PAUSE)
             }
         }
     }
 
-    /// Waits until an election may be due that was not due with `image` and the `ended` runs of brokers, the leader has
-    /// changed, or the next periodic check is due.
+    /// Waits until the leadership changes, `next_check_in` has passed, or something happens that may call for an
+    /// election. `image` and `ended` are the metadata and the ended broker runs at the time of the last elections.
     async fn wait_for_election_cause(
         &self,
-        now: LeaderAndEpoch,
+        leadership: LeaderAndEpoch,
         image: &MetadataImage,
         ended: &BTreeSet<NodeId>,
         zk_presence: &mut ZooKeeperPresence,
         next_check_in: Duration,
     ) -> metadata_core::error::Result<()> {
         let mut end = image.position().end_offset;
-        let anyway = tokio::time::sleep(next_check_in);
-        tokio::pin!(anyway);
+        let next_check = tokio::time::sleep(next_check_in);
+        tokio::pin!(next_check);
         loop {
             tokio::select! {
-                () = &mut anyway => return Ok(()),
-                () = tokio::time::sleep(RUNS_CHECKED_EVERY), if now.active => {}
+                () = &mut next_check => return Ok(()),
+                () = tokio::time::sleep(RUNS_CHECKED_EVERY), if leadership.active => {}
                 committed = self.log.wait_for_commit(end) => end = committed?,
-                other = self.log.wait_for_leadership(Some(now)) => return other.map(drop),
+                other = self.log.wait_for_leadership(Some(leadership)) => return other.map(drop),
                 changed = zk_presence.changed() => match changed {
                     Ok(()) => return Ok(()),
                     // The watch on ZooKeeper has ended.
                     Err(_) => std::future::pending().await,
                 },
             }
-            let then = self.log.image();
-            if may_need_elections(image, &then) || self.migration.ended_broker_runs(&then) != *ended {
+            let newest = self.log.image();
+            if may_need_elections(image, &newest) || self.migration.ended_broker_runs(&newest) != *ended {
                 return Ok(());
             }
         }
     }
 }
 
-/// Converts the request into our own types. Before version 2 it has the names of topics; an unknown one gets an id that no topic has.
+/// Converts the request into our own types. Before version 2 the request names its topics; an unknown name gets an id
+/// that no topic has.
 fn convert_isr_changes(
     request: &AlterPartitionRequest,
     version: i16,
@@ -358,12 +360,12 @@ fn build_isr_change_results(request: &AlterPartitionRequest, outcomes: IsrChange
     let mut results = outcomes.into_iter().map(|(place, outcome)| {
         let data = PartitionData::default().with_partition_index(place.partition.0);
         match outcome {
-            Ok(now) => data
-                .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
-                .with_leader_epoch(now.leader_epoch.0)
-                .with_isr(brokers(&now.isr))
-                .with_leader_recovery_state(now.leader_recovery_state.code())
-                .with_partition_epoch(now.partition_epoch.0),
+            Ok(state) => data
+                .with_leader_id(broker(state.leader.unwrap_or(NodeId::NONE)))
+                .with_leader_epoch(state.leader_epoch.0)
+                .with_isr(brokers(&state.isr))
+                .with_leader_recovery_state(state.leader_recovery_state.code())
+                .with_partition_epoch(state.partition_epoch.0),
             Err(error) => data.with_error_code(error.code()),
         }
     });

@@ -22,7 +22,7 @@ use migration::propagate::deputies;
 use super::verified_brokers::VerifiedBrokers;
 use super::{RelayListener, ServeOptions};
 
-/// The brokers in the log, at their inter-broker listener.
+/// The brokers in the log, at the listener that one relay stands in for.
 pub(super) struct RegisteredBrokers {
     log: Arc<dyn MetadataLog>,
     listener: String,
@@ -69,13 +69,13 @@ impl RegisteredBrokers {
     /// An unfenced broker, and its address.
     async fn pick_broker(&self) -> Option<(NodeId, ListenerEndpoint)> {
         let image = self.log.image();
-        let mut best = self.candidates(&image);
+        let mut candidates = self.candidates(&image);
         if let Some(verified) = &self.verified {
-            let selected = verified.select(&image, &best.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await;
-            best.retain(|(id, _)| selected.contains(id));
+            let selected = verified.select(&image, &candidates.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await;
+            candidates.retain(|(id, _)| selected.contains(id));
         }
         let turn = self.round_robin_counter.fetch_add(1, Ordering::Relaxed);
-        best.get(turn.checked_rem(best.len())?).map(|(id, endpoint)| (*id, (*endpoint).clone()))
+        candidates.get(turn.checked_rem(candidates.len())?).map(|(id, endpoint)| (*id, (*endpoint).clone()))
     }
 }
 
@@ -107,12 +107,12 @@ impl RelayTargets for RegisteredBrokers {
 
     fn has_better_broker(&self, than: NodeId) -> bool {
         let image = self.log.image();
-        let best = self.candidates(&image);
-        !best.is_empty() && best.iter().all(|(id, _)| *id != than)
+        let candidates = self.candidates(&image);
+        !candidates.is_empty() && candidates.iter().all(|(id, _)| *id != than)
     }
 
     fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool {
-        // Either class may go by the address, and there is no way to find out.
+        // A custom principal builder or authorizer may use the client's address, and there is no way to find out.
         if self.has_foreign_builder || self.named_users.has_foreign_authorizer {
             return user
                 .is_none_or(|user| needs_plugin_to_authorize(user, &self.named_users, self.has_foreign_builder));
@@ -154,8 +154,9 @@ fn entry_of(id: NodeId, ListenerEndpoint { host, port, .. }: &ListenerEndpoint) 
     MetadataResponseBroker::default().with_node_id(id.0.into()).with_host(text(host)).with_port((*port).into())
 }
 
-/// Any client that can write to ZooKeeper can register a broker with another protocol, and clients' passwords must not leave
-/// with less protection than they came with.
+/// The brokers that requests may be relayed to, limited to those whose listener uses `protocol`. Any client that can
+/// write to ZooKeeper can register a broker with a weaker protocol, and clients' passwords must not leave with less
+/// protection than they arrived with.
 fn brokers_with_protocol<'a>(
     image: &'a MetadataImage,
     listener: &str,
@@ -166,7 +167,7 @@ fn brokers_with_protocol<'a>(
     brokers
 }
 
-/// Whether only a Java class could say what the client that has logged in as `user` may do.
+/// Whether only the brokers' custom authorizer or principal builder could say what the client with this login may do.
 fn needs_plugin_to_authorize(user: &KafkaPrincipal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
     let user = if has_foreign_builder { as_login(user) } else { user.clone() };
     named.is_in_charge_of(&user) && !named.admins.contains(&user)
@@ -178,20 +179,21 @@ fn needs_brokers_classes(
     named: &NamedUsers,
     has_foreign_builder: bool,
 ) -> bool {
-    let is_unnamed = needs_plugin_to_authorize(user, named, has_foreign_builder);
+    let needs_plugin = needs_plugin_to_authorize(user, named, has_foreign_builder);
     match request {
-        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) | Request::AlterClientQuotas(_) => is_unnamed,
-        // The authorizer keeps them.
-        Request::CreateAcls(_) | Request::DeleteAcls(_) => is_unnamed || named.has_foreign_authorizer,
-        // The builder names their owner.
+        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) | Request::AlterClientQuotas(_) => needs_plugin,
+        // A custom authorizer stores the ACLs itself.
+        Request::CreateAcls(_) | Request::DeleteAcls(_) => needs_plugin || named.has_foreign_authorizer,
+        // A custom principal builder determines who owns a token.
         Request::CreateDelegationToken(_) | Request::RenewDelegationToken(_) | Request::ExpireDelegationToken(_) => {
-            is_unnamed || has_foreign_builder
+            needs_plugin || has_foreign_builder
         }
         _ => false,
     }
 }
 
-/// Before the copy, the log does not have the ACLs that the brokers apply.
+/// Whether the ACLs may treat `user`, or any user if it is `None`, differently depending on the host. Before the copy
+/// this must be assumed, because the log does not have the brokers' ACLs yet.
 fn may_authorize_by_host(image: &MetadataImage, authorizer: &AclAuthorizer, user: Option<&KafkaPrincipal>) -> bool {
     if image.zk_migration_state() == ZkMigrationState::PreMigration {
         return true;

@@ -1,8 +1,9 @@
 //! Finds out which of the brokers from `/brokers/ids` may be given clients' logins.
 //!
-//! A controller believes the broker to which it relays a login, and any client that can write to ZooKeeper can register one. So that
-//! broker must first accept the controller's own login, and then answer for its id, which a real broker whose address was borrowed
-//! does not do. This does not stop a client that changes a real broker's znode (`docs/guides/security.md`).
+//! A controller trusts the broker to which it relays a login, but any client that can write to ZooKeeper can register a
+//! broker. So such a broker must first accept the controller's own login, and then confirm its broker id. That exposes
+//! a fake registration that uses the address of a real broker. It does not stop a client that changes a real broker's
+//! znode (`docs/guides/security.md`).
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ impl VerifiedBrokers {
         Self { inter_broker_listener, security, states: watch::Sender::default() }
     }
 
-    /// Those of `candidates` that may be given logins. It begins to test the others, and waits only while none has passed.
+    /// The `candidates` that are verified, and so may be given logins. Starts to verify the others, and waits for them
+    /// only as long as no candidate is verified.
     pub(super) async fn select(&self, image: &MetadataImage, candidates: &[NodeId]) -> Vec<NodeId> {
         let brokers: Vec<_> = candidates.iter().filter_map(|id| Some((*id, &**image.cluster().broker(*id)?))).collect();
         self.states.send_modify(|states| {
@@ -45,9 +47,9 @@ impl VerifiedBrokers {
                 self.start_verification(states, *id, broker);
             }
         });
-        let brokers_in_state = |states: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
+        let brokers_in_state = |states: &VerificationStates, is_wanted: fn(&VerificationState) -> bool| {
             let found =
-                brokers.iter().filter(|(id, broker)| states.get(&(*id, broker.incarnation_id)).is_some_and(is_meant));
+                brokers.iter().filter(|(id, broker)| states.get(&(*id, broker.incarnation_id)).is_some_and(is_wanted));
             found.map(|(id, _)| *id).collect::<Vec<_>>()
         };
         let verified = |states: &VerificationStates| {
@@ -62,7 +64,7 @@ impl VerifiedBrokers {
 
     fn start_verification(&self, states: &mut VerificationStates, id: NodeId, broker: &BrokerRegistration) {
         let key = (id, broker.incarnation_id);
-        // All other brokers have registered at the controllers' listener, with their own login.
+        // A broker that is not registered from a znode has registered at the controllers' listener, with its own login.
         if watched_czxid(broker.incarnation_id).is_none() {
             states.insert(key, VerificationState::Verified);
             return;

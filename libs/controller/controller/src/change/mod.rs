@@ -143,7 +143,7 @@ impl From<MetadataChange> for control_protocol::ControlRequest {
 }
 
 impl MetadataChange {
-    /// How the gate before the log treats the change.
+    /// The class of the change, by which the gate decides whether to hold it back while ZooKeeper is behind.
     pub(crate) fn write_class(&self) -> WriteClass {
         match self {
             Self::ElectPreferredLeader { .. } => WriteClass::LeaderAndIsr,
@@ -170,15 +170,15 @@ pub struct ChangeContext<'a> {
     pub fitness: ClusterFitness<'a>,
     /// The settings by which clients' requests are answered.
     pub rules: &'a AdminOptions,
-    /// Whether brokers are served. If not, access control entries may be rehearsed, although no authorizer enforces
-    /// them.
+    /// Whether this controller serves brokers. If it does not, this is a rehearsal, in which ACLs may be changed even
+    /// though no authorizer enforces them.
     pub serves: bool,
     /// A new id, for what the change creates.
     pub fresh_id: Uuid,
 }
 
-/// Decides which records `change` takes, and describes the change in a sentence without secrets. `check_topic_name` refuses the
-/// names that brokers still have.
+/// Decides which records `change` needs, and describes the change in a sentence without secrets. `check_topic_name`
+/// refuses the name of a deleted topic of which brokers still have replicas.
 pub fn decide(
     change: &MetadataChange,
     context: &ChangeContext<'_>,
@@ -299,14 +299,14 @@ pub fn decide(
     decided
 }
 
-/// The outcome of the only change in a request.
+/// Takes the outcome of a request that had only one change, and turns a success into a sentence with `describe`.
 fn summarize_single_outcome<A>(
     decided: ControllerResult<Vec<Result<A, ApiError>>>,
-    say: impl FnOnce(A) -> String,
+    describe: impl FnOnce(A) -> String,
 ) -> ControllerResult<Result<String, ApiError>> {
     let ControllerResult { records, mut answer } = decided;
     let outcome = answer.pop().unwrap_or_else(|| Err(KafkaError::UnknownServerError.into()));
-    ControllerResult { records, answer: outcome.map(say) }
+    ControllerResult { records, answer: outcome.map(describe) }
 }
 
 fn refused(error: KafkaError, why: impl Into<String>) -> ControllerResult<Result<String, ApiError>> {

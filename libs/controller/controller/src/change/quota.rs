@@ -5,7 +5,8 @@ use std::fmt;
 use decisions::quotas::QuotaAlteration;
 use serde::{Deserialize, Serialize};
 
-/// The owner of quotas. `Some(None)` is the default of that kind, `None` leaves the kind out.
+/// The entity that quotas apply to. In each field, `Some(None)` stands for Kafka's `<default>`, and `None` means that
+/// the entity has no such part.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct QuotaOwner {

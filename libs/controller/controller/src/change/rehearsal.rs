@@ -17,7 +17,7 @@ pub(crate) fn with_all_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>) 
     let mut delta = MetadataDelta::new(image);
     for broker_id in unknown {
         let record = RegisterBrokerRecord { broker_id, fenced: false, ..RegisterBrokerRecord::default() };
-        // A registration replays on any image. If one did not, the broker would stay unknown, with a warning.
+        // Replaying a registration can't fail. If it ever did, the broker would just stay unknown.
         if let Err(error) = delta.replay(&record.into()) {
             tracing::warn!(%error, %broker_id, "a broker is left out");
         }

@@ -1,4 +1,4 @@
-//! Secrets on their way to the controller, through a socket that only its owner can open.
+//! Serializes secrets in clear text for the control socket, which only its owner can open.
 
 use std::collections::BTreeMap;
 

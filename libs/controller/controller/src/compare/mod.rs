@@ -86,8 +86,9 @@ pub async fn compare(
     Ok(report)
 }
 
-/// Compares ZooKeeper with a log that is being written to it. `pause` has the log take over what brokers have written,
-/// and then pauses dual-write. Brokers don't pause, so a difference in what they write is compared again.
+/// Compares ZooKeeper with the log while dual-write runs. `pause` first imports into the log what brokers have written
+/// to ZooKeeper, and then pauses dual-write. Brokers can't be paused, so if a znode that they write differs, it is
+/// compared again.
 pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWritePause, Failure>>>(
     zookeeper: ComparisonTarget<'_>,
     log: &dyn MetadataLog,
@@ -96,17 +97,17 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
     showing: ComparisonDetail,
     reporter: &ProgressReporter,
 ) -> Result<VerifyReport, Failure> {
-    let held = pause().await?;
+    let paused = pause().await?;
     let everything = ComparisonDetail { differences_max: showing.differences_max.max(RECHECKED_MAX), ..showing };
     let log_end = log.image().position().end_offset.0;
-    let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
+    let mut report = compare(zookeeper, &paused.image, log_end, everything, reporter).await?;
 
     let mut undecided = Vec::new();
     if migration.watch().borrow().dual_write.shares_settings {
         let paths = report.differences.iter().map(|difference| &difference.path);
-        undecided.extend(paths.filter(|path| is_written_by_brokers(path, &held.image)).cloned());
+        undecided.extend(paths.filter(|path| is_written_by_brokers(path, &paused.image)).cloned());
     }
-    drop(held);
+    drop(paused);
 
     let explain = |error| explain_store_error(error).while_doing("can't compare what brokers have changed meanwhile");
     for _ in 0..RECHECKS_MAX {
@@ -114,8 +115,8 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
             break;
         }
         let recheck = zookeeper.store.begin_recheck(std::mem::take(&mut undecided)).await.map_err(explain)?;
-        let held = pause().await?;
-        for (path, outcome) in zookeeper.store.finish_recheck(recheck, &held.image).await.map_err(explain)? {
+        let paused = pause().await?;
+        for (path, outcome) in zookeeper.store.finish_recheck(recheck, &paused.image).await.map_err(explain)? {
             match outcome {
                 RecheckOutcome::Equal => count_as_equal(&mut report, &path),
                 RecheckOutcome::Different => {}
@@ -130,7 +131,7 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
     Ok(report)
 }
 
-/// Takes back a listed difference, because the znode turned out to be equal.
+/// Removes a difference from the report, because the znode turned out to be equal.
 fn count_as_equal(report: &mut VerifyReport, path: &str) {
     report.differences.retain(|difference| difference.path != path);
     for counts in counts_of(report, path) {
@@ -138,7 +139,7 @@ fn count_as_equal(report: &mut VerifyReport, path: &str) {
     }
 }
 
-/// Takes back a listed difference, because the znode could not be compared.
+/// Moves a difference to the report's list of changing znodes, which could not be compared.
 fn count_as_changing(report: &mut VerifyReport, path: String) {
     report.differences.retain(|difference| difference.path != path);
     for counts in counts_of(report, &path) {
@@ -148,7 +149,7 @@ fn count_as_changing(report: &mut VerifyReport, path: String) {
     report.changing.push(path);
 }
 
-/// The counts of a znode's family, and the total.
+/// The two counters that include this znode: the one for its family, and the total.
 fn counts_of<'a>(report: &'a mut VerifyReport, path: &str) -> impl Iterator<Item = &'a mut FamilyReport> + use<'a> {
     let family = report.families.get_mut(&ZnodeKind::of(path).family().to_string());
     family.into_iter().chain([&mut report.total])
@@ -166,12 +167,13 @@ fn is_written_by_brokers(path: &str, image: &MetadataImage) -> bool {
 pub(crate) fn estimate_znode_count(image: &MetadataImage) -> u64 {
     let topics = image.topics().len() as u64;
     let partitions = image.topics().partition_count() as u64;
+    // A topic has its own znode, `partitions` and its config. A partition has its own znode and `state`.
     3 * topics + 2 * partitions
 }
 
 pub(crate) fn context(settings: &ZkSettings) -> ProjectionContext {
     ProjectionContext {
-        // Replaced by the claimed one where it is shown; nothing else depends on it.
+        // A placeholder. Only `reveal_raw_znode_data` needs the real epoch, and reads it from ZooKeeper.
         zk_epoch: ZkControllerEpoch(0),
         secret: secret_of(settings),
         secure: settings.secure_acls,
@@ -187,24 +189,24 @@ async fn reveal_raw_znode_data(
     mut context: ProjectionContext,
     report: &mut VerifyReport,
 ) -> Result<(), Failure> {
-    let doing = |error| Failure::from(error).while_doing("can't read the znodes that differ");
+    let read_failure = |error| Failure::from(error).while_doing("can't read the znodes that differ");
     let session = connector.connect().await?;
     let mut reads = vec![ZkRead::Data(path::CONTROLLER_EPOCH.to_owned())];
     reads.extend(report.differences.iter().map(|difference| ZkRead::Data(difference.path.clone())));
-    let mut outcomes = session.multi_read(reads).await.map_err(doing)?.into_iter();
+    let mut outcomes = session.multi_read(reads).await.map_err(read_failure)?.into_iter();
 
-    let mut data = || match outcomes.next() {
+    let mut next_text = || match outcomes.next() {
         Some(ReadOutcome::Data(node)) => Some(String::from_utf8_lossy(&node.data).into_owned()),
         _ => None,
     };
-    let epoch = data().and_then(|text| text.parse().ok()).unwrap_or_default();
+    let epoch = next_text().and_then(|text| text.parse().ok()).unwrap_or_default();
     context.zk_epoch = ZkControllerEpoch(epoch);
 
     let projector = ImageProjector::new(image, &context);
-    // Neighbours in the list often belong to one entity.
+    // Neighboring differences often belong to the same entity, so each entity is projected only once.
     let mut expected: BTreeMap<String, Option<String>> = BTreeMap::new();
     for difference in &mut report.differences {
-        difference.found = data();
+        difference.found = next_text();
         if !expected.contains_key(&difference.path)
             && let Some(entity) = ProjectedEntity::from_path(&difference.path)
         {

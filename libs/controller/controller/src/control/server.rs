@@ -25,7 +25,7 @@ use crate::audit::AuditLog;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client that does not read its answer for this long is considered gone.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often a client is told that its request is being worked on.
+/// How often a waiting client gets a `Working` response.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// How long open requests may delay the end of the server.
 const FINISH_MAX: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ const CONNECTIONS_MAX: usize = 32;
 pub struct ProgressReporter(mpsc::Sender<RequestProgress>);
 
 impl ProgressReporter {
-    /// A reporter and its reports. New ones are dropped while too many wait to be received.
+    /// A reporter, and the receiver of its reports. New reports are dropped while the channel is full.
     pub fn new() -> (Self, mpsc::Receiver<RequestProgress>) {
         let (sender, receiver) = mpsc::channel(16);
         (Self(sender), receiver)
@@ -220,7 +220,7 @@ async fn answer(
         }
     }
 
-    // This is how a request that goes on learns that its client has gone.
+    // Closing the channel lets a handler that keeps running see that its client has gone.
     drop(reports);
     if survives_disconnect && let Err(failure) = handling.await {
         tracing::warn!("a request failed after its client had disconnected: {failure}");

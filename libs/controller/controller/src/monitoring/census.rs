@@ -35,7 +35,9 @@ impl MetadataCensus {
                 true => census.fenced.push(id.0),
                 false => census.active += 1,
             }
-            census.migrating += usize::from(broker.is_migrating_zk_broker);
+            if broker.is_migrating_zk_broker {
+                census.migrating += 1;
+            }
         }
         census
     }

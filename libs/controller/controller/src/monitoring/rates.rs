@@ -39,6 +39,7 @@ impl RateWindow {
         self.samples.push_back((now, sample));
     }
 
+    /// The seconds from the first sample to the last, and those two samples; `None` if no time has passed between them.
     fn span(&self) -> Option<(f64, &RateSample, &RateSample)> {
         let (from, first) = self.samples.front()?;
         let (to, last) = self.samples.back()?;

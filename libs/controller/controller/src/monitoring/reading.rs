@@ -64,8 +64,8 @@ pub struct MetricsReading {
     pub(crate) commit_latency: Option<Duration>,
     /// The migration state in the log, by Kafka's number.
     pub(crate) migration_state: i8,
-    /// Where the authoritative metadata is, by Kafka's number. Unknown while the log is empty, because such a log can
-    /// become that of a migration or that of a new cluster.
+    /// Where the authoritative metadata is, by Kafka's number. Unknown while the log is empty, because an empty log may
+    /// still be used either for a migration or for a new cluster.
     pub(crate) metadata_type: Option<i8>,
     /// Whether the cluster is only taken over on trial.
     pub(crate) on_trial: bool,
@@ -98,8 +98,8 @@ const QUANTILES: [(&str, f64); 6] =
 
 fn quantiles(times: &WriteTimes) -> impl Iterator<Item = (Vec<(&'static str, String)>, f64)> {
     QUANTILES.into_iter().filter_map(|(name, share)| {
-        let place = (times.last.len() as f64 * share).ceil() as usize;
-        let time = times.last.get(place.saturating_sub(1))?;
+        let rank = (times.last.len() as f64 * share).ceil() as usize;
+        let time = times.last.get(rank.saturating_sub(1))?;
         Some((vec![("quantile", name.to_owned())], millis(*time)))
     })
 }
@@ -122,12 +122,12 @@ impl MetricsReading {
         let counted = |name, help, count: fn(&MetadataCensus) -> usize| {
             MetricFamily::gauge(name, help, self.census.as_ref().map(|census| number(count(census))))
         };
-        let acts = Some(f64::from(u8::from(self.is_active)));
+        let active_count = Some(f64::from(u8::from(self.is_active)));
         vec![
             MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_activecontrollercount",
                 "1 on the leader from the takeover on; 0 while a broker is the controller, as after a trial or a rollback",
-                acts,
+                active_count,
             ),
             counted("kafka_controller_kafkacontroller_globaltopiccount", "Topics", |census| census.topics),
             counted("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions", |census| census.partitions),

@@ -18,6 +18,7 @@ pub(crate) const SCRAPE_EXPECTED_WITHIN: Duration = Duration::from_secs(60 + 10)
 pub(crate) struct ScraperTracker(Mutex<BTreeMap<IpAddr, Instant>>);
 
 impl ScraperTracker {
+    /// Locks the map, and removes the clients that are no longer expected to scrape again.
     fn expected(&self, now: Instant) -> MutexGuard<'_, BTreeMap<IpAddr, Instant>> {
         let mut behind = self.0.lock();
         behind.retain(|_, scraped| now - *scraped < SCRAPE_EXPECTED_WITHIN);

@@ -12,7 +12,7 @@ use crate::report::refusal::explain_stop;
 use crate::rollback::ShutdownReason;
 use crate::takeover_order::StoredOrder;
 
-/// A takeover can end without a change of the migration's status.
+/// How often to check besides watching the migration's status, because a takeover can end without changing that.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a controller has nothing left to do.
@@ -51,14 +51,14 @@ impl Controller {
         let mut status = self.watch();
         loop {
             {
-                let now = status.borrow_and_update();
-                // The brokers get their own controller back before the failure is reported.
-                let gives_back = now.state == DriverState::Blocked
-                    && now.blocked_by != Some(ErrorKind::Corrupt)
+                let current = status.borrow_and_update();
+                // During a takeover, the controller role goes back to the brokers before the failure is reported.
+                let is_giving_role_back = current.state == DriverState::Blocked
+                    && current.blocked_by != Some(ErrorKind::Corrupt)
                     && self.is_taking_over();
-                if !gives_back
+                if !is_giving_role_back
                     && !self.is_rolling_back()
-                    && let Some(failure) = explain_stop(&now)
+                    && let Some(failure) = explain_stop(&current)
                 {
                     return failure;
                 }

@@ -2,9 +2,11 @@
 //!
 //! Kafka's controllers don't read our Raft log, only the Kafka log that is made from it. If all members were simply
 //! killed, an acknowledged record could be in a single Kafka log, and be lost when two others elect a leader. So the
-//! end is recorded in the quorum's own log: first that it begins ([`QuorumSeal::HandOverBegun`]), after which no new
-//! leader becomes active; then, once the present leader has stopped writing, that nothing follows any more
-//! ([`QuorumSeal::HandedOver`]). A member that has applied the latter has everything that was ever acknowledged.
+//! hand-over is recorded in the quorum's own log, in two steps:
+//!
+//! 1. [`QuorumSeal::HandOverBegun`]: from here on no new leader becomes active.
+//! 2. [`QuorumSeal::HandedOver`], once the present leader has stopped writing: no record follows. A member that has
+//!    applied this seal has everything that was ever acknowledged.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -33,9 +35,9 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
 
 impl Controller {
-    /// Hands the log over, or only checks whether it could. Afterwards this controller and all that it reaches stop,
-    /// and hand their directories over. First it waits until the clients that scrape the metrics have seen the finalization, for
-    /// `SCRAPE_EXPECTED_WITHIN` at most.
+    /// Hands the log over, or in a dry run only checks whether it could. Afterwards this controller and all others that
+    /// it can reach stop, and leave their directories to Kafka. Before it begins, it waits until the clients that
+    /// scrape the metrics have seen the finalization, for `SCRAPE_EXPECTED_WITHIN` at most.
     ///
     /// # Errors
     /// Blocked, with every reason, and nothing was changed. Failed: the hand-over was begun, and the cluster has no
@@ -46,14 +48,14 @@ impl Controller {
         self.hand_over_with_progress(release, options, &reporter).await
     }
 
-    /// Sets the configs that Kafka 4 has in place of one that it ignores. That can't be done while a broker before 3.6 may still
-    /// see them, because it would refuse every other change of such a topic.
+    /// For each config that Kafka 4 has renamed, and so ignores, sets its replacements. That can't be done earlier,
+    /// because a broker before 3.6 that sees the new names would refuse every other change of that topic.
     async fn set_renamed_configs(&self) -> Result<(), Failure> {
         let list_records = |image: &MetadataImage| -> Vec<_> {
             let renamed = translate_all_configs(image).into_iter().filter(|config| config.is_renamed());
             renamed.flat_map(|config| config.replacements).map(Into::into).collect()
         };
-        // A hand-over that is repeated can't write any more, and need not.
+        // If the hand-over is being repeated, the configs are already set, and writing would fail.
         if list_records(&self.log.image()).is_empty() {
             return Ok(());
         }
@@ -137,8 +139,8 @@ impl Controller {
 
         // Lets a change that is under way finish.
         let _turn = self.write_locks.turn.lock().await;
-        let several = quorum.members.len() > 1;
-        if several {
+        let has_peers = quorum.members.len() > 1;
+        if has_peers {
             self.log.set_seal(Some(QuorumSeal::HandOverBegun)).await.map_err(|error| {
                 explain_store_error(error)
                     .while_doing("the hand-over was not begun")
@@ -150,7 +152,7 @@ impl Controller {
         self.suspend().await;
         let sealing = async {
             let end = self.log.end().await?;
-            if several {
+            if has_peers {
                 self.log.set_seal(Some(QuorumSeal::HandedOver)).await?;
             }
             Ok::<_, metadata_core::error::Error>(end.end_offset.0)
@@ -172,7 +174,7 @@ impl Controller {
         };
 
         let mut complete = BTreeSet::from([self.data_dir.node_id]);
-        if several {
+        if has_peers {
             complete = self.log.wait_until_replicated(&reachable, REPLICATED_WITHIN).await;
             tokio::time::sleep(COMMITTED_WITHIN).await;
             left_behind.extend(reachable.difference(&complete));

@@ -59,7 +59,7 @@ use crate::settings::SettingsCheck;
 use crate::startup::launch::{check_launch, check_options};
 use crate::takeover::TakeoverOutcome;
 
-/// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
+/// Explains why a data directory could not be opened. `of_several` says whether the quorum has several controllers.
 fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure {
     if let Some(holder) = describe_holder(path) {
         return holder;
@@ -79,7 +79,8 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
     }
     let failure =
         failure.next_by(OperatorAction::DumpLog(path.to_owned()), "see what is intact (for a snapshot, name its file)");
-    // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
+    // For one of several controllers, the error itself says how to rebuild the directory. Don't suggest a copy then,
+    // because an outdated copy must not rejoin the quorum.
     match of_several {
         true => failure,
         false => failure.next(
@@ -88,13 +89,14 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
     }
 }
 
-/// Refuses a data directory that was rolled back or handed over. `of_several`: it belongs to one of several controllers.
+/// Refuses a data directory that was rolled back or handed over. `of_several` says whether the quorum has several
+/// controllers.
 fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
     RollbackSeal::check(path, of_several)?;
     HandOverRecord::check(path)
 }
 
-/// What follows the restarts of brokers.
+/// The components that observe the rolling restart of the brokers.
 struct RollObservers {
     /// How each broker was before its restart.
     restarts: Arc<RestartTracker>,
@@ -133,7 +135,7 @@ pub struct Controller {
     end_conditions: Arc<EndConditions>,
     /// Compares this controller's settings with the brokers'; `None` if it serves none.
     settings_check: Option<Arc<SettingsCheck>>,
-    /// Where operators are taking the cluster, and which brokers they are about to restart.
+    /// The direction of the roll, and the open permits to restart brokers.
     ledger: Arc<LedgerKeeper>,
     /// The clients of `/metrics` that a hand-over waits for.
     scrapers: ScraperTracker,
@@ -150,22 +152,23 @@ impl Controller {
     /// starts the migration. There is no control socket.
     ///
     /// # Errors
-    /// The directory is in use, damaged, or can't be read; a rollback sealed it; the log holds passwords that could not
-    /// be written to ZooKeeper; or it is to serve a cluster with access control entries, and
-    /// `authorizer.class.name` is not set. Until the claim it also refuses what `check` names, such as a port without a login
-    /// beside protected ones, the id of a broker, or live brokers that it would not serve.
+    /// - The directory is in use, damaged, unreadable, or sealed by a rollback.
+    /// - The log holds passwords that could not be written to ZooKeeper.
+    /// - The controller is to serve a cluster with ACLs, and `authorizer.class.name` is not set.
+    /// - Only until the claim: there is a blocker that `check` would report, such as a port without a login beside
+    ///   protected ones, an id that belongs to a broker, or live brokers that would not be served.
     #[doc(hidden)]
     pub async fn start(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
         check_not_ended(&data_dir.path, options.peers.is_some())?;
-        // Opening the log opens the port for the other controllers.
+        // Check the options first, because opening the log also opens the port for the other controllers.
         if data_dir.is_new {
             check_options(&options, data_dir.node_id)?;
         }
         Self::launch(Self::open_log(&options, &data_dir).await?, options, data_dir).await
     }
 
-    /// [`Self::start`] for the simulator, on a log that is open already, and announces [`ControllerOptions::announcement`]. Only small files
-    /// are kept in `data_dir`, and [`ControllerOptions::peers`] is not used.
+    /// [`Self::start`] for the simulator. `log` must be open already, and announce [`ControllerOptions::announcement`]
+    /// to the other controllers. Only small files are kept in `data_dir`, and [`ControllerOptions::peers`] is not used.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -193,14 +196,15 @@ impl Controller {
         image: &MetadataImage,
     ) -> Result<(), Failure> {
         check_launch(options, data_dir.node_id, image).await?;
-        // The brokers' new files are derived from this one, and Kafka's controller will start with it.
+        // The brokers' new files are derived from `kafka.properties`, and Kafka's controller will start with it.
         if let Some(successor) = &options.successor {
             successor.write(&data_dir.path)?;
         }
         Ok(())
     }
 
-    /// [`Self::start`] for the rollback itself: also in a directory that a rollback has sealed, and without the rules of a launch.
+    /// [`Self::start`] for a rollback. It skips the checks of a launch, and accepts a directory that a rollback has
+    /// sealed.
     async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
         wiring::start_controller(Self::open_log(&options, &data_dir).await?, options, data_dir).await
     }
@@ -287,8 +291,8 @@ impl Controller {
         }
     }
 
-    /// The most that ZooKeeper has confirmed, as far as this controller knows. A ZooKeeper with less counts as restored
-    /// from a backup.
+    /// The furthest position that ZooKeeper has acknowledged, as far as this controller knows. If ZooKeeper is found
+    /// behind it, it counts as restored from a backup.
     #[doc(hidden)]
     pub fn zookeeper_watermark(&self) -> Option<ZkWatermark> {
         *self.log.zookeeper_watermark().borrow()

@@ -60,15 +60,15 @@ impl MonitoringServer {
     pub(super) async fn start(address: &str, controller: Arc<Controller>) -> std::io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        let answering = Arc::new(MonitoringState {
+        let state = Arc::new(MonitoringState {
             controller,
             started: Instant::now(),
             rates: Mutex::default(),
             reading_turn: Arc::default(),
         });
         let mut running = JoinSet::new();
-        running.spawn(Arc::clone(&answering).observe());
-        running.spawn(accept(listener, answering));
+        running.spawn(Arc::clone(&state).observe());
+        running.spawn(accept(listener, state));
         Ok(Self { address, _running: running })
     }
 }
@@ -91,17 +91,17 @@ impl Controller {
     }
 }
 
-async fn accept(listener: TcpListener, answering: Arc<MonitoringState>) {
+async fn accept(listener: TcpListener, state: Arc<MonitoringState>) {
     let slots = ConnectionSlots::new(CONNECTIONS_MAX, CONNECTIONS_MAX);
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, client)) => {
-                // No slot is protected, so there is always one.
+                // This can't fail: no slot is protected, so a new connection can always displace an old one.
                 let Ok((slot, displaced)) = slots.take(client.ip()) else { continue };
                 let conversation =
-                    timeout(ANSWERED_WITHIN, serve_http_connection(stream, client.ip(), Arc::clone(&answering)));
+                    timeout(ANSWERED_WITHIN, serve_http_connection(stream, client.ip(), Arc::clone(&state)));
                 connections.spawn(async move {
                     tokio::select! {
                         ended = conversation => if ended.is_err() {
@@ -120,10 +120,10 @@ async fn accept(listener: TcpListener, answering: Arc<MonitoringState>) {
     }
 }
 
-async fn serve_http_connection(stream: TcpStream, client: IpAddr, answering: Arc<MonitoringState>) {
+async fn serve_http_connection(stream: TcpStream, client: IpAddr, state: Arc<MonitoringState>) {
     let service = service_fn(move |request| {
-        let answering = Arc::clone(&answering);
-        async move { Ok::<_, Infallible>(answering.answer(&request, client).await) }
+        let state = Arc::clone(&state);
+        async move { Ok::<_, Infallible>(state.answer(&request, client).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -142,9 +142,9 @@ impl MonitoringState {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let at = ticks.tick().await;
-            let progressed = self.controller.rate_sample();
-            self.rates().observe(at.saturating_duration_since(self.started), progressed);
+            let now = ticks.tick().await;
+            let sample = self.controller.rate_sample();
+            self.rates().observe(now.saturating_duration_since(self.started), sample);
         }
     }
 

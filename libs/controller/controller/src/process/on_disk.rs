@@ -130,9 +130,9 @@ pub async fn compare_on_disk(
             .next("find the newest copy of the data directory"));
     }
 
-    let compared =
+    let zookeeper =
         ComparisonTarget { store: &store, connector: options.connector.as_ref(), settings: &options.settings };
-    let report = compare(compared, &log.image, full_log.end.end_offset.0, detail, reporter).await?;
+    let report = compare(zookeeper, &log.image, full_log.end.end_offset.0, detail, reporter).await?;
     check_unchanged(position, store.read_position().await.map_err(explain_store_error)?)?;
     Ok(report)
 }

@@ -96,8 +96,10 @@ impl Controller {
         self.gate.status()
     }
 
-    /// Finalizes the migration, unless a transaction or a coordinator holds clients up. `BROKER_NOT_ASKED` accepts a broker that does
-    /// not answer, and `BROKER_LEFT_BEHIND:*` that brokers on ZooKeeper will no longer get any metadata.
+    /// Finalizes the migration, unless clients are held up by a hanging transaction or a loading coordinator.
+    ///
+    /// Accepting `BROKER_NOT_ASKED` skips a broker that does not answer. Accepting `BROKER_LEFT_BEHIND:*` finalizes
+    /// although brokers in ZooKeeper mode will no longer get any metadata.
     ///
     /// # Errors
     /// Blocked, with every reason; or it is unknown whether it happened. A finalization can't be undone.
@@ -108,7 +110,7 @@ impl Controller {
         self.finalize_with(accepted, false).await
     }
 
-    /// Checks everything that [`Self::finalize`] checks, and lets the migration go on.
+    /// Checks everything that [`Self::finalize`] checks, but does not finalize.
     ///
     /// # Errors
     /// Blocked, with every reason.
@@ -134,7 +136,7 @@ impl Controller {
             .next_by(OperatorAction::TakeOver, "wait until they have shown it, or until the takeover is rolled back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-        let asked =
+        let outcome =
             self.end_conditions.accept_during(accepted, self.handle.finalize(options)).await.map_err(|error| {
                 let status = self.watch().borrow().clone();
                 let what = match error.outcome() {
@@ -146,7 +148,7 @@ impl Controller {
                     .whys(reasons_of(&status))
                     .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
             })?;
-        match asked {
+        match outcome {
             FinalizationOutcome::Done(end) => {
                 Ok(FinalizeReport { end_offset: end.end_offset.0, already: already || options.dry_run, checked: None })
             }
@@ -214,8 +216,9 @@ impl Controller {
         })
     }
 
-    /// Brings ZooKeeper in line with the log, whatever other clients have written there; if it went back in time, also
-    /// the settings that it otherwise decides. Returns what was compared and written.
+    /// Brings ZooKeeper in line with the log, whatever other clients have written there. If ZooKeeper was restored from
+    /// a backup, this also overwrites the settings, for which ZooKeeper is otherwise authoritative. Returns what was
+    /// compared and written.
     ///
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed.

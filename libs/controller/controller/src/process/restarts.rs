@@ -33,7 +33,8 @@ impl Controller {
         self.assess_roll_among(question, None).await
     }
 
-    /// `present` has the brokers in `/brokers/ids` if they were just read. Otherwise the watch there is believed.
+    /// `present` has the brokers in `/brokers/ids` if the caller has just read them. Otherwise they are taken from the
+    /// migration's watch on that znode.
     async fn assess_roll_among(
         &self,
         question: &RollQuestion,
@@ -98,7 +99,7 @@ impl Controller {
         Ok(report)
     }
 
-    /// Adds the brokers of the cluster that this controller keeps out.
+    /// Adds an obstacle for each known broker that is not serving, and whose registration this controller has refused.
     fn add_refused_registrations(&self, report: &mut RollReport) {
         let Some(service) = self.service() else { return };
         for (broker, refusal) in service.refused_registrations() {
@@ -153,8 +154,8 @@ impl Controller {
     /// who asks again for the same brokers keeps the permit. It is valid for ten minutes, or for `valid_for` if that is less.
     ///
     /// # Errors
-    /// This controller does not lead, a rule of the table in `roll/gate.rs` is broken, or another operator is restarting
-    /// brokers.
+    /// This controller does not lead, a rule in `roll/gate.rs` of the crate `restart-control` forbids the restart, or
+    /// another operator is restarting brokers.
     #[doc(hidden)]
     pub async fn allow_restart(
         &self,
@@ -170,7 +171,8 @@ impl Controller {
         let ledger = self.ledger.read()?;
         ledger.direction().require(question.direction)?;
         if ledger.has_granted(&request) {
-            // The first answer may have been lost before a majority had the permit.
+            // This is a repeated request, and the first may have failed before the permit was replicated. So wait until
+            // a majority has it.
             self.log.end().await.map_err(explain_store_error)?;
             return self.ledger.renew(by);
         }
@@ -178,24 +180,28 @@ impl Controller {
         let mut present = Ok(None);
         if question.direction == RollDirection::Forward {
             present = self.read_live_brokers().await;
-            // This holds for a broker that is down too, which need not wait for anything else.
+            // This also applies to a broker that is already down, although it is exempt from the other obstacles.
             refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
         }
 
         let all_at_once = RollQuestion { at_once: brokers.len(), ..question.clone() };
         let roll = self.assess_roll_among(&all_at_once, present.as_ref().ok().and_then(Option::as_ref)).await?;
-        // Checked only now, because the roll gives a better reason when dual-write is not running.
+        // A failure to read the brokers is reported only now, because the assessment above gives a better reason if
+        // dual-write is not running.
         present?;
 
         let are_down = check_request(&roll, &request, &question)?;
-        // A permit that has ended since the lock was taken still counts, because the report may not show its restart.
+        // First try the grant on the ledger as it was before the assessment. A permit that has ended since then must
+        // still count, because the report may not show its restart yet.
         ledger.clone().grant(&request, are_down, &self.log.image())?;
         guard.update(|current| current.grant(&request, are_down, &self.log.image())).await
     }
 
-    /// Has the log catch up with what brokers have written, and returns those in `/brokers/ids`; `None` once the migration is finalized.
+    /// Imports into the log what brokers have written to ZooKeeper, and then reads `/brokers/ids`; `None` once the
+    /// migration is finalized.
     ///
-    /// The watch there is no evidence for a permit. It has a session of its own, so it can be behind while dual-write runs.
+    /// The migration's watch on `/brokers/ids` is not reliable enough for a permit. It has its own ZooKeeper session,
+    /// so it can be out of date even while dual-write runs.
     async fn read_live_brokers(&self) -> Result<Option<BTreeMap<NodeId, BrokerPresence>>, Failure> {
         if self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
             return Ok(None);
@@ -238,8 +244,8 @@ impl Controller {
             .await
     }
 
-    /// Records where the cluster is going, for every later leader too. While it goes back, no broker is restarted into KRaft mode, and the
-    /// migration is not finalized.
+    /// Records the direction of the roll in the quorum, so that later leaders know it too. While the direction is back
+    /// to ZooKeeper, no broker is restarted into KRaft mode, and the migration can't be finalized.
     ///
     /// # Errors
     /// This controller does not lead, or the migration is finalized. If the quorum has not answered, it may be recorded all the same.

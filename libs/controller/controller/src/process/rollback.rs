@@ -1,4 +1,4 @@
-//! The rollback by a controller, which runs already or is started only for that.
+//! Rolls back with a running controller, or with one that is started only for that.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,8 @@ use crate::rollback::report::RollbackTarget;
 use crate::rollback::{RollbackJob, ShutdownReason};
 use crate::zookeeper_store::zk_store;
 
-/// How long a rollback waits for the topics of a proof to be deleted. A broker that works needs a second or two.
+/// How long a rollback waits until the topics with which brokers are tested (the proof) are deleted. A broker that
+/// works needs a second or two.
 const PROOF_ENDS_WITHIN: Duration = Duration::from_secs(10);
 const PROOF_POLL: Duration = Duration::from_millis(100);
 
@@ -38,12 +39,14 @@ impl Controller {
     /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
     /// answers.
     pub async fn roll_back(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        // A broker that has just been restarted is proving itself, and no controller would delete its topic afterwards.
+        // A broker that has just been restarted may still be tested with a proof topic. Wait for that to end, because
+        // no controller would delete the topic after the rollback.
         let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };
         while proof_topic_names(&self.rollback_context.log.image()).next().is_some() && Instant::now() < deadline {
             sleep(PROOF_POLL).await;
         }
-        // A broker that starts in KRaft mode afterwards would find no controller.
+        // Keep new permits out until the rollback ends, because a broker that starts in KRaft mode afterwards would
+        // find no controller.
         let _ledger = self.ledger.lock().await;
         if !order.despite_brokers && !self.log.is_sealed() {
             self.ledger.read()?.check_no_permits().map_err(|failure| {
@@ -68,9 +71,9 @@ impl Controller {
     /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
     #[doc(hidden)]
     pub async fn wait_until_over(&self) -> Result<ShutdownReason, Failure> {
-        let mut over = self.rollback_context.outcome.subscribe();
-        let over = over.wait_for(Option::is_some).await.map(|over| over.clone());
-        match over {
+        let mut outcome = self.rollback_context.outcome.subscribe();
+        let outcome = outcome.wait_for(Option::is_some).await.map(|outcome| outcome.clone());
+        match outcome {
             Ok(Some(Err(reason))) => {
                 Err(Failure::failed("the controller was stopped by a rollback or a hand-over that failed")
                     .because(&reason)
@@ -96,7 +99,8 @@ pub async fn roll_back_on_disk(
     check_same_cluster(&options, &data_dir).await?;
     let log = match KraftLog::open(options.log_options(&data_dir)).await {
         Ok(log) => Arc::new(log) as Arc<dyn QuorumLog>,
-        // One of several controllers can't open its log alone, and need not once the rollback is done.
+        // One of several controllers can't open its log without the others. If the rollback is done, reading the log is
+        // enough.
         Err(error)
             if error.kind() == ErrorKind::Invalid
                 && let Some(seal) = RollbackSeal::read(&data_dir.path)?.filter(RollbackSeal::is_done) =>
@@ -125,8 +129,8 @@ pub async fn roll_back_on_disk(
     }
 }
 
-/// Reports on a rollback that is done: whether a broker is the controller by now. The log, which could not be opened
-/// (`not_opened`), is only read.
+/// Reports on a rollback that is done, including whether a broker is the controller by now. The log is only read,
+/// because opening it has failed with `not_opened`.
 async fn report_finished_rollback(
     options: ControllerOptions,
     data_dir: DataDir,
@@ -137,7 +141,7 @@ async fn report_finished_rollback(
     let path = data_dir.path.clone();
     let log = run_blocking("the log was not read", move || LogOnDisk::read(&path, None)).await?;
     let version = log.image.features().metadata_version().unwrap_or(options.metadata_version);
-    let place = RollbackTarget {
+    let target = RollbackTarget {
         cluster_id: data_dir.cluster_id.clone(),
         data_dir: Some(data_dir.path.display().to_string()),
         zookeeper: options.connector.describe(),
@@ -151,7 +155,7 @@ async fn report_finished_rollback(
         role: Arc::<ZkStore>::clone(&store),
         keeper: Arc::new(SealKeeper::new(&data_dir.path, voters())),
     };
-    let work = RollbackJob::at_rest(ports, store, place, order);
+    let work = RollbackJob::at_rest(ports, store, target, order);
     if work.plan_that_needs_a_controller().await?.is_some() {
         // ZooKeeper holds the migration again, perhaps from a backup. Rolling that back takes a controller.
         return Err(not_opened_alone(not_opened, &data_dir));
@@ -160,9 +164,9 @@ async fn report_finished_rollback(
 }
 
 fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
-    let invalid = error.kind() == ErrorKind::Invalid;
+    let is_invalid = error.kind() == ErrorKind::Invalid;
     let failure = explain_open_failure(error, &data_dir.path, false);
-    if !invalid {
+    if !is_invalid {
         return failure;
     }
     failure.next_by(

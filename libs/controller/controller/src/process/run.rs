@@ -229,7 +229,7 @@ impl Controller {
     }
 }
 
-/// Judges the file alone, before ZooKeeper is waited for. Returns the facts for the remaining rules.
+/// Applies the checks that need only the file, before the wait for ZooKeeper. Returns the facts for the other checks.
 async fn check_file(
     config: &ControllerConfig,
     options: &ControllerOptions,
@@ -274,7 +274,7 @@ async fn prepare_data_dir(
     notes: &NoteReceiver,
 ) -> Result<DataDir, Failure> {
     let path = &config.data_dir;
-    // The lock prevents this, too, unless its file was taken for a stale one and removed.
+    // The directory's lock also keeps a second controller out, but the lock file may have been removed by mistake.
     if let Ok(Some(running)) = ask::<StatusReport>(path, &ControlRequest::Status, |_| {}).await {
         let holder = match running.process {
             Some(id) => format!("process {id}"),

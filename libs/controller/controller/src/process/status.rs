@@ -36,12 +36,12 @@ impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not
     /// known.
     async fn measure_lag_ms(&self, status: &MigrationStatus) -> Option<i64> {
-        let from = match status.lag_records()? {
+        let first_missing_offset = match status.lag_records()? {
             0 => return Some(0),
             _ => status.store_position?.end_offset,
         };
-        let first = self.log.read(from, 1).await.ok()?.first()?.timestamp;
-        Some(age(first, SystemTime::now()))
+        let appended_at = self.log.read(first_missing_offset, 1).await.ok()?.first()?.timestamp;
+        Some(age(appended_at, SystemTime::now()))
     }
 
     /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
@@ -154,9 +154,9 @@ impl Controller {
         if report.lag_records.is_none() {
             return report;
         }
-        let mut lost = ImageProjector::new(&image, &context(&self.settings)).unrepresentable();
-        lost.extend(self.store.oversized_entities());
-        let mut report = report.with_unrepresentable(&lost);
+        let mut unrepresentable = ImageProjector::new(&image, &context(&self.settings)).unrepresentable();
+        unrepresentable.extend(self.store.oversized_entities());
+        let mut report = report.with_unrepresentable(&unrepresentable);
         add_held_back(&mut report, &self.store.held_back());
         report
     }
@@ -176,7 +176,7 @@ impl Controller {
         let log_end = self.log.image().position();
         let sync = self.chronicle.spent_in(DriverState::SyncKRaftToZk);
         let lacks = Vec::from_iter(self.list_unserved_brokers(&BTreeSet::new()).iter().map(ToString::to_string));
-        // The values stay in `status`, because any client can read the health.
+        // The values that differ are shown only by `status`, because anyone can read the health report.
         let other_settings = if self.setting_differences().is_empty() {
             None
         } else {
@@ -223,9 +223,9 @@ impl Controller {
         Some(report_served_brokers(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
     }
 
-    /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
-    /// such broker can depend on this controller: it serves none, or the migration is not between copy and
-    /// finalization.
+    /// An obstacle for each piece of evidence that a live broker in ZooKeeper mode has not yet given that it works with
+    /// this controller. The brokers in `without` are skipped. Empty if no broker can depend on this controller, because
+    /// it serves none, or because the migration is not between the copy and the finalization.
     pub(super) fn list_unserved_brokers(&self, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
         if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Vec::new();
@@ -233,7 +233,8 @@ impl Controller {
         lacks_if_known(self.served().as_deref(), without)
     }
 
-    /// The differences that the last comparison found, without asking any broker.
+    /// The settings that differ between this controller and the brokers or the other controllers, as of the last
+    /// comparison. No broker is asked.
     pub(super) fn setting_differences(&self) -> Vec<String> {
         let mut differences = Vec::new();
         if let Some(settings) = &self.settings_check {
@@ -266,8 +267,9 @@ impl Controller {
         codes
     }
 
-    /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only
-    /// during dual-write.
+    /// Adds to `warnings` the settings that differ, and whatever blocks a restart, the creation of topics or the end of
+    /// a takeover. A difference that is already named is not repeated: during dual-write the driver reports those
+    /// between controllers too.
     pub(super) fn with_setting_differences(&self, mut warnings: Vec<String>) -> Vec<String> {
         let mut differences = self.setting_differences();
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
@@ -359,8 +361,8 @@ fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-fn age(of: TimestampMs, now: SystemTime) -> i64 {
-    TimestampMs::from(now).0.saturating_sub(of.0).max(0)
+fn age(timestamp: TimestampMs, now: SystemTime) -> i64 {
+    TimestampMs::from(now).0.saturating_sub(timestamp.0).max(0)
 }
 
 #[cfg(test)]

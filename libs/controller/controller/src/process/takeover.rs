@@ -36,8 +36,8 @@ const ABSENT_BROKER_ADVICE: &str = "start a broker that is down, and make one re
     stop it, and see how to move its replicas to the others";
 
 impl Controller {
-    /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
-    /// proved.
+    /// Whether no takeover is under way: the brokers have passed the proof, or no takeover was ordered. An order that
+    /// can't be read counts as not proved.
     pub(super) fn is_proved(&self) -> bool {
         match StoredOrder::of(&*self.log) {
             Some(standing) => standing.proved,
@@ -45,20 +45,23 @@ impl Controller {
         }
     }
 
-    /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
+    /// Whether a takeover is under way. It ends when the brokers have shown that they work with this controller, or
+    /// when the controller role is given back to them.
     #[doc(hidden)]
     pub fn is_taking_over(&self) -> bool {
         self.takeover.is_some() && !self.is_proved()
     }
 
     /// Takes over brokers that run without migration settings. Returns once everything is copied, dual-write runs, and
-    /// every live broker has shown that it works with this controller. On trial the brokers have their own controller
-    /// back by then.
+    /// every live broker has shown that it works with this controller. In a trial it returns only after the controller
+    /// role has been given back.
     ///
     /// # Errors
-    /// This controller does not lead. Something else has kept it waiting for a minute: the failure lists every reason,
-    /// and nothing happens until the next `takeover`. A broker has not shown in time that it works with this controller: then
-    /// the brokers have their own one back, and this one exits.
+    /// - This controller does not lead.
+    /// - The takeover has been kept waiting for a minute. The failure lists every reason, and nothing happens until the
+    ///   next `takeover`.
+    /// - A broker has not shown in time that it works with this controller. Then the controller role is given back to
+    ///   the brokers, and this controller exits.
     pub async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
         wait_until_active(&*self.log).await?;
         let Some(outcome_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
@@ -73,9 +76,10 @@ impl Controller {
             _ => {}
         }
 
-        // The order has the brokers' oldest release, and a controller that has just started does not know them yet.
-        drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|now| now.assessment.is_some())).await);
-        // A takeover that is under way must run to its end.
+        // Wait until the brokers are known. The order records their oldest release, and a controller that has just
+        // started has not seen them yet.
+        drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|status| status.assessment.is_some())).await);
+        // The checks below are skipped if a takeover is already under way, because it must run to its end.
         let mut standing = self.build_stored_order(order.clone());
         if self.is_proved() {
             standing.old_release = self.check_settings_for_takeover().await?;
@@ -83,7 +87,7 @@ impl Controller {
         }
 
         let is_trial = order.trial_seconds.is_some();
-        // The outcome of an earlier order does not answer this one.
+        // Clear the outcome of an earlier order, so that it is not taken for the outcome of this one.
         outcome_sender.send_replace(None);
         let ordered = standing.write(&*self.log).await;
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
@@ -106,8 +110,8 @@ impl Controller {
             }
 
             let (state, leads) = {
-                let now = status.borrow_and_update();
-                (now.state, now.leadership.is_some())
+                let current = status.borrow_and_update();
+                (current.state, current.leadership.is_some())
             };
             if !leads {
                 return Err(Failure::failed("this controller no longer leads: the next one goes on with the takeover")
@@ -152,15 +156,15 @@ impl Controller {
         let mut status = self.watch();
         self.handle.probe_again().await.map_err(|_| stopped())?;
         // If this takes too long, the brokers that were not asked are named below.
-        drop(timeout(PROBED_WITHIN, status.wait_for(|now| !is_probing(now))).await);
-        let is_ready = |now: &MigrationStatus| obstacles(now, without).is_empty();
+        drop(timeout(PROBED_WITHIN, status.wait_for(|current| !is_probing(current))).await);
+        let is_ready = |current: &MigrationStatus| obstacles(current, without).is_empty();
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
         let old_release = self.check_settings_for_takeover().await?;
 
         if !is_ready {
-            let now = status.borrow();
-            return Err(add_absence_advice(refused(obstacles(&now, without)), &now));
+            let current = status.borrow();
+            return Err(add_absence_advice(refused(obstacles(&current, without)), &current));
         }
         self.check_deletions().await?;
 
@@ -189,7 +193,8 @@ impl Controller {
         )
     }
 
-    /// Adds the topics that have come back. If they can't be read now, the status names them later.
+    /// Adds the topics that were marked for deletion, but were copied. If they can't be read now, the status names them
+    /// later.
     async fn add_marked_topics(&self, report: TakeoverReport) -> TakeoverReport {
         let marked_for_deletion = self.store.list_undeleted_topics(&self.log.image()).await.unwrap_or_default();
         TakeoverReport { marked_for_deletion, ..report }
@@ -200,7 +205,8 @@ impl Controller {
         StoredOrder { old_release: self.old_release(), ..StoredOrder::new(order, &self.watch().borrow().brokers) }
     }
 
-    /// The oldest release that was taken over, as long as brokers in KRaft mode need the agent because of it.
+    /// The oldest release among the brokers that were taken over, if brokers in KRaft mode still need the agent to work
+    /// beside it.
     pub(super) fn old_release(&self) -> Option<BrokerRelease> {
         let has_order = self.log.standing_order().is_some();
         if !has_order {
@@ -231,8 +237,8 @@ impl Controller {
         }
     }
 
-    /// Answers a repeated `takeover` after the takeover, by the present state of the brokers. From now on only the
-    /// brokers that this order names are left out.
+    /// Answers a `takeover` that is repeated after the takeover is done, from the present state of the brokers. From
+    /// now on only the brokers that the new order names are left out.
     async fn answer_repeated_takeover(&self, order: &TakeoverRequest) -> Result<TakeoverReport, Failure> {
         if order.trial_seconds.is_some() {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
@@ -265,13 +271,13 @@ impl Controller {
 
     fn describe_missing_proof(&self, order: &TakeoverRequest) -> Vec<String> {
         let evidence = self.service().and_then(|service| service.evidence());
-        let own = self.data_dir.node_id;
+        let own_id = self.data_dir.node_id;
         proof::describe_missing_proof(
             &self.log.image(),
             evidence.as_ref(),
             &BTreeSet::new(),
             &order.without,
-            own,
+            own_id,
             Instant::now(),
         )
     }
@@ -382,18 +388,21 @@ fn failed_rollback(lacks: Vec<String>, why: Vec<String>) -> Failure {
     Failure::blocked(what).whys(lacks).whys(why).next("fix these problems: the controllers retry every 10 seconds")
 }
 
-/// The brokers' listeners at which clients find no controller: it is not `found_at` them, and no broker there can
-/// forward requests to it.
-fn listeners_without_controller(image: &MetadataImage, found_at: &BTreeSet<String>) -> BTreeSet<String> {
+/// The brokers' listeners at which clients can't reach a controller: the controllers have no relay for them
+/// (`relay_listeners`), and no broker in KRaft mode, which could forward requests, has them.
+fn listeners_without_controller(image: &MetadataImage, relay_listeners: &BTreeSet<String>) -> BTreeSet<String> {
     let brokers = || image.cluster().brokers().map(|(_, broker)| broker);
 
-    let listeners = |old: bool| {
-        let brokers = brokers().filter(move |broker| broker.is_migrating_zk_broker == old);
+    let listeners = |in_zookeeper_mode: bool| {
+        let brokers = brokers().filter(move |broker| broker.is_migrating_zk_broker == in_zookeeper_mode);
         brokers.flat_map(|broker| broker.endpoints.keys().cloned()).collect::<BTreeSet<_>>()
     };
-    let old = listeners(true);
-    let new = listeners(false);
-    old.into_iter().filter(|listener| !found_at.contains(listener) && !new.contains(listener)).collect()
+    let of_zookeeper_brokers = listeners(true);
+    let of_kraft_brokers = listeners(false);
+    of_zookeeper_brokers
+        .into_iter()
+        .filter(|listener| !relay_listeners.contains(listener) && !of_kraft_brokers.contains(listener))
+        .collect()
 }
 
 #[cfg(test)]

@@ -66,12 +66,12 @@ pub(super) async fn start_controller(
 
     let ledger = Arc::new(LedgerKeeper::new(Arc::clone(&log)));
     let observers = options.brokers.as_ref().map(|BrokerServiceOptions { channel, inter_broker_listener, .. }| {
-        let followed = || Arc::<dyn QuorumLog>::clone(&log);
-        let leadership = Arc::new(LeadershipKeeper::new(followed(), Arc::clone(&ledger)));
+        let shared_log = || Arc::<dyn QuorumLog>::clone(&log);
+        let leadership = Arc::new(LeadershipKeeper::new(shared_log(), Arc::clone(&ledger)));
         let restarts =
             RestartTracker::new(channel.clone(), inter_broker_listener.clone(), log.raft_dir(), Arc::clone(&ledger));
         let clients =
-            ClientObserver::new(followed(), Arc::clone(&leadership), channel.clone(), inter_broker_listener.clone());
+            ClientObserver::new(shared_log(), Arc::clone(&leadership), channel.clone(), inter_broker_listener.clone());
         RollObservers { restarts: Arc::new(restarts), leadership, clients: Arc::new(clients) }
     });
     ControllerBuilder { log, options, data_dir, settings_check, observers, ledger }.build(secret_check).await
@@ -141,9 +141,9 @@ impl ControllerBuilder {
         let gate = Gate::over(&self.log.image(), DivergenceBudget::default());
         let turns = WriteLocks::default();
         let rollback_context = self.rollback_context(&store, &handle, &turns);
-        let mut attended = self.spawn_log_tasks(&rollback_context, &gate)?;
+        let mut tasks = self.spawn_log_tasks(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
-        attended.extend(self.spawn_broker_tasks(&writer));
+        tasks.extend(self.spawn_broker_tasks(&writer));
 
         let target = self.options.serving.admin.topics.target;
         let client_requests = Arc::new(ClientRequestCounter::load(&self.log.raft_dir(), target));
@@ -151,8 +151,8 @@ impl ControllerBuilder {
             Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries, &client_requests).await?),
             None => None,
         };
-        attended.push(self.log.attend("saving the counts of refusals", Arc::clone(&client_requests).keep_saved()));
-        attended.push(self.log.attend(
+        tasks.push(self.log.attend("saving the counts of refusals", Arc::clone(&client_requests).keep_saved()));
+        tasks.push(self.log.attend(
             "finishing a rollback",
             rollback_context.clone().finish_interrupted_rollbacks(StoredOrder::is_on_trial),
         ));
@@ -170,7 +170,7 @@ impl ControllerBuilder {
                 outcome: Arc::new(watch::Sender::new(None)),
             };
             takeover = Some(Arc::clone(&context.outcome));
-            attended.push(self.log.attend("seeing a takeover through", context.run()));
+            tasks.push(self.log.attend("seeing a takeover through", context.run()));
         }
 
         Ok(Controller {
@@ -205,7 +205,7 @@ impl ControllerBuilder {
             scrapers: ScraperTracker::default(),
             successor: self.options.successor,
             settings: self.options.settings,
-            _supervised_tasks: attended,
+            _supervised_tasks: tasks,
         })
     }
 
@@ -232,8 +232,11 @@ impl ControllerBuilder {
             store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max);
         // Brokers without migration settings write to ZooKeeper without asking a controller.
         options.brokers_write = self.takes_over();
-        // A broker that is down would keep its replicas of a topic that the copy leaves out: see `takeover::deletions`.
-        options.delete_topics &= self.options.brokers.is_none();
+        // A controller that serves brokers also copies topics that are marked for deletion. Otherwise a broker that is
+        // down would keep its replicas of them: see `takeover::deletions`.
+        if self.options.brokers.is_some() {
+            options.delete_topics = false;
+        }
         options.registration = ControllerZnodeRegistration {
             relays: self.relay_endpoints().map(RelayEndpoints::endpoints).unwrap_or_default(),
             oldest_release: self.oldest_release(),
@@ -295,7 +298,8 @@ impl ControllerBuilder {
     fn migration_options(&self) -> MigrationOptions {
         let options = &self.options;
         let cluster_id = &self.data_dir.cluster_id;
-        // Brokers that are taken over are asked directly for what matters about it.
+        // In a takeover the operator need not state `inter.broker.protocol.version`, because the brokers are asked
+        // directly.
         let protocol = if self.takes_over() { Some(options.metadata_version) } else { options.inter_broker_protocol };
 
         let mut migration = MigrationOptions::new(cluster_id);
@@ -335,26 +339,28 @@ impl ControllerBuilder {
         }
     }
 
-    /// Starts the tasks that follow the log: for its seal, and for the gate.
+    /// Starts the tasks that follow the log: one reacts to its seal, one feeds the gate, and one reopens the log if a
+    /// hand-over was undone.
     fn spawn_log_tasks(&self, rollback_context: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
         let log = &self.log;
         let path = &self.data_dir.path;
-        let RollbackContext { outcome: over, turns, handle, .. } = rollback_context;
-        let opens_again = HandOverRecord::read(path)?.is_some_and(|noted| noted.taken_back);
-        let sealed = follow_seal(Arc::clone(log), path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
-        let mut attended = vec![log.attend("following the log's seal", sealed)];
+        let RollbackContext { outcome, turns, handle, .. } = rollback_context;
+        let opens_again = HandOverRecord::read(path)?.is_some_and(|record| record.taken_back);
+        let following_seal =
+            follow_seal(Arc::clone(log), path.clone(), outcome.clone(), Arc::clone(&turns.closed), opens_again);
+        let mut tasks = vec![log.attend("following the log's seal", following_seal)];
         if opens_again {
-            attended.push(log.attend("opening the log again", reopen_log(Arc::clone(log), path.clone())));
+            tasks.push(log.attend("opening the log again", reopen_log(Arc::clone(log), path.clone())));
         }
         let status = handle.watch();
         let followed = Arc::<dyn QuorumLog>::clone(log);
         let gate = gate.clone();
         // This ends with the migration or the log.
-        attended.push(log.attend("feeding the gate", async move {
+        tasks.push(log.attend("feeding the gate", async move {
             let ended = gate.follow(status, followed).await;
             tracing::debug!(%ended, "nothing feeds the gate any more");
         }));
-        Ok(attended)
+        Ok(tasks)
     }
 
     /// Starts the tasks that keep asking the brokers, if any are served.
@@ -400,8 +406,8 @@ impl ControllerBuilder {
         deliveries: DeliveryMonitor,
         client_requests: &Arc<ClientRequestCounter>,
     ) -> Result<(BrokerServer, SupervisedTask), Failure> {
-        let ordered = Arc::clone(&self.log);
-        let compared = Arc::clone(&self.log);
+        let log_for_left_out = Arc::clone(&self.log);
+        let log_for_uncompared = Arc::clone(&self.log);
         let leadership = self.observers.as_ref().map(|observers| Arc::clone(&observers.leadership));
 
         let options = ServeOptions {
@@ -417,9 +423,11 @@ impl ControllerBuilder {
             relay_endpoints: brokers.relay_endpoints.clone(),
             deliveries,
             left_out: Arc::new(move || {
-                StoredOrder::of(&*ordered).map(|order| order.exempt_from_proof(&ordered.image())).unwrap_or_default()
+                StoredOrder::of(&*log_for_left_out)
+                    .map(|order| order.exempt_from_proof(&log_for_left_out.image()))
+                    .unwrap_or_default()
             }),
-            uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared)),
+            uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*log_for_uncompared)),
             unreachable: Arc::new(move || {
                 leadership.as_ref().map(|keeper| keeper.list_unreachable_brokers()).unwrap_or_default()
             }),

@@ -21,8 +21,11 @@ pub(crate) struct StateChronicle {
 struct CurrentState {
     state: DriverState,
     reason: Option<String>,
+    /// When the state or the reason last changed.
     since: SystemTime,
+    /// When the present state was entered.
     entered: Instant,
+    /// The time spent in each state, apart from the time since `entered`.
     spent: BTreeMap<DriverState, Duration>,
 }
 

@@ -21,8 +21,9 @@ pub(crate) struct ServiceFacts {
 }
 
 impl ServiceFacts {
-    /// `lacks` are what brokers have not shown yet. During the first requests to them the migration is still at work, so a
-    /// lack is not a fault. But a leader that can't go on, or is blind, elects no leaders for those brokers.
+    /// Why the brokers are not served; `None` if they are. `lacks` is the evidence that brokers have not given yet. It
+    /// is normal for some to be missing while the migration sends its first requests, so that counts only during
+    /// dual-write, or if the leader is stalled: then it elects no partition leaders for those brokers.
     pub(crate) fn why_unserved(self, lacks: Vec<String>) -> Option<String> {
         let may_hold_role = self.holds_role || (self.cannot_read_broker_ids && self.has_order);
         if !self.is_copied && may_hold_role {

@@ -50,7 +50,7 @@ impl CopyTimes {
 /// How many write times are kept: as many as Kafka's histograms use.
 const WRITES_KEPT: usize = 1028;
 
-/// How long the latest writes of one kind took.
+/// The number of writes of one kind, and how long the latest ones took.
 #[derive(Debug, Default)]
 struct WriteStopwatch(Mutex<(u64, VecDeque<Duration>)>);
 
@@ -107,7 +107,7 @@ impl MeasuredStore {
     }
 }
 
-/// Time spent in a sink: in all, and without waiting.
+/// Time spent in a sink: `whole` includes waiting, while `polled` is only the time during which it was running.
 #[derive(Debug, Default)]
 struct SinkTimes {
     whole: Duration,
@@ -160,7 +160,8 @@ impl MetadataStore for MeasuredStore {
         let before = self.inner.read_totals();
         let start = Instant::now();
         let mut sink = TimedSink { inner: sink, spent: SinkTimes::default() };
-        // The load turns znodes into records while it is polled, apart from its sink's work.
+        // The time for which the load is polled, minus that for which its sink is, goes into turning znodes into
+        // records.
         let mut polled = Duration::ZERO;
         let loaded = measure_polling(self.inner.load(&mut sink), &mut polled).await;
         let cost = since(self.inner.read_totals(), before);

@@ -35,7 +35,8 @@ pub(crate) fn report_copy(
         seconds,
         read_seconds: read,
         transform_seconds: transform,
-        // The time after the load is the log's as well: it takes the last batches and the end of the transaction.
+        // The time after the load also counts as appending, because the log then takes the last batches and the end of
+        // the transaction.
         append_seconds: (seconds - read - transform).max(times.append.as_secs_f64()),
         zookeeper_requests: times.requests,
         znodes_read: times.znodes,
@@ -46,15 +47,15 @@ pub(crate) fn report_copy(
     })
 }
 
-/// Adds to a status what brokers have written to ZooKeeper and no log can hold.
+/// Adds to a status the znodes that brokers have written, and that can't be imported into the log.
 pub(crate) fn add_held_back(status: &mut StatusReport, problems: &[ImportProblem]) {
     status.held_back_count = problems.len() as u64;
-    let told = problems.iter().take(WARNINGS_MAX).map(|ImportProblem { path, reason, remedy }| HeldBackReport {
+    let reports = problems.iter().take(WARNINGS_MAX).map(|ImportProblem { path, reason, remedy }| HeldBackReport {
         path: path.clone(),
         reason: reason.clone(),
         next: remedy.to_string(),
     });
-    status.held_back = told.collect();
+    status.held_back = reports.collect();
 }
 
 /// The peak resident memory of this process, in bytes; `None` where the system doesn't report it.

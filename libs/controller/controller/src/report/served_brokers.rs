@@ -41,7 +41,7 @@ pub(crate) fn report_served_brokers(
     evidence.iter().map(|(id, evidence)| report_served_broker(*id, evidence, own, log_end, now)).collect()
 }
 
-/// As [`list_lacks`]; it is a lack too if the brokers are unknown.
+/// Like [`list_lacks`], but if the brokers are unknown (`all` is `None`), that is the obstacle.
 pub(crate) fn lacks_if_known(all: Option<&[ServedReport]>, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
     match all {
         Some(all) => list_lacks(all, without),
@@ -49,7 +49,7 @@ pub(crate) fn lacks_if_known(all: Option<&[ServedReport]>, without: &BTreeSet<No
     }
 }
 
-/// What all brokers have not shown yet, except for the brokers in `without`.
+/// An obstacle for each piece of evidence that a broker has not given yet, except for the brokers in `without`.
 pub(crate) fn list_lacks(all: &[ServedReport], without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
     all.iter().filter(|broker| !without.contains(&NodeId(broker.id))).flat_map(ServedReport::list_obstacles).collect()
 }

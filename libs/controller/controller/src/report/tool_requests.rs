@@ -18,7 +18,8 @@ use tokio::time::{Instant, sleep};
 /// How often `/admin` is read.
 const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);
 
-/// The znodes of all topics are read at most this often, and take at most a hundredth of the time.
+/// The pause between two readings of all topics' znodes is at least `TOPICS_READ_EVERY_MIN`, and at least
+/// `TOPICS_PAUSE_TIMES` times as long as the last reading took.
 const TOPICS_READ_EVERY_MIN: Duration = Duration::from_secs(10);
 const TOPICS_PAUSE_TIMES: u32 = 100;
 
@@ -89,23 +90,24 @@ async fn poll_during_dual_write(
     let mut topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
     loop {
         sleep(ADMIN_READ_EVERY).await;
-        // A migration that a rollback has stopped keeps its last state, and the rollback writes such requests itself.
+        // Also check whether the migration still runs. One that a rollback has stopped keeps its last state, and the
+        // rollback itself writes requests to `/admin`.
         if status.borrow().state != DriverState::DualWrite || status.has_changed().is_err() {
             found.send_replace(BTreeSet::new());
             // A leader that has only just claimed ZooKeeper has more urgent work.
             topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
             continue;
         }
-        // After a failure the last result stands: `status` shows by itself that ZooKeeper does not answer.
+        // If a read fails, the last result is kept, because `status` already shows that ZooKeeper does not answer.
         in_admin = store.read_admin_requests().await.unwrap_or(in_admin);
         let began = Instant::now();
         if began >= topics_due {
             in_topics = store.find_added_partitions(|| log.image()).await.unwrap_or(in_topics);
             topics_due = Instant::now() + TOPICS_READ_EVERY_MIN.max(began.elapsed() * TOPICS_PAUSE_TIMES);
         }
-        let now: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
-        let before = found.send_replace(now.clone());
-        for IgnoredRequestReport { path, reason, next } in now.difference(&before).map(report_ignored_request) {
+        let current: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
+        let before = found.send_replace(current.clone());
+        for IgnoredRequestReport { path, reason, next } in current.difference(&before).map(report_ignored_request) {
             tracing::warn!(code = %MessageCode::RequestIgnored, path, reason, next = next.text, "a request in ZooKeeper is ignored");
         }
     }

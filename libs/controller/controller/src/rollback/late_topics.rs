@@ -1,4 +1,5 @@
-//! Watches over the topics that brokers create while the role goes back to them; `ZkStore::repair_misplaced_topics` says why.
+//! Repairs topics that brokers create while the controller role goes back to them, because those may get replicas on
+//! our controllers. `ZkStore::repair_misplaced_topics` explains why.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,15 +11,15 @@ use metadata_core::rollback::ControllerRole as _;
 use store_zk::ZkStore;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How long no misplaced topic may appear once the controller has sent its metadata. That is the time which a broker gets to
-/// apply it, and to finish a creation that it has begun.
+/// The repair ends once no misplaced topic has appeared for this long after the elected broker has sent its metadata.
+/// That gives each broker time to apply the metadata, and to finish creating a topic.
 const QUIET_FOR: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(250);
 
 /// The least time that an elected controller gets to start, and the repair to end.
 const PATIENCE_MIN: Duration = Duration::from_secs(10);
 
-/// What was done about such topics.
+/// What was done about misplaced topics.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TopicRepair {
     /// The topics whose replicas were moved to brokers.
@@ -27,12 +28,13 @@ pub(super) struct TopicRepair {
     pub(super) elected: Option<NodeId>,
 }
 
-/// Whether a broker may take a controller for another broker: only one without migration settings does.
+/// Whether any broker runs without migration settings. Only such a broker can mistake a controller for a broker.
 pub(super) fn has_brokers_without_migration_settings(image: &MetadataImage) -> bool {
     image.cluster().brokers().any(|(_, broker)| watched_czxid(broker.incarnation_id).is_some())
 }
 
-/// Repairs such topics until no more can appear, for `patience` at most. `elected` is the brokers' controller.
+/// Repairs misplaced topics until no more can appear, for `patience` at most. `elected` is the broker that has become
+/// the controller.
 ///
 /// # Errors
 /// What is left to do, as a sentence for the operator.
@@ -81,15 +83,15 @@ async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: D
     )))
 }
 
-/// Fails with what is left to do.
+/// Makes one attempt at the repair, and adds its result to `repair`. Fails with what is left to do.
 async fn repair_once(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRepair) -> Result<(), RepairError> {
     let failed = |error| {
         RepairError(format!("new topics may have replicas on a controller, and could not be repaired: {error}"))
     };
-    let left = store.repair_misplaced_topics(image).await.map_err(failed)?;
-    if !left.is_empty() {
-        let names = left.join(", ");
-        repair.topics.extend(left);
+    let misplaced = store.repair_misplaced_topics(image).await.map_err(failed)?;
+    if !misplaced.is_empty() {
+        let names = misplaced.join(", ");
+        repair.topics.extend(misplaced);
         return Err(RepairError::new(format!(
             "brokers have just created these topics with replicas on a controller, and they can only be repaired while all \
              brokers run: {names}"

@@ -108,7 +108,8 @@ impl RollbackJob {
         if !self.order.dry_run
             && let Some(plan) = self.plan_that_needs_a_controller().await?
         {
-            // Now, because the partition states that the controller writes would look newer than a restart.
+            // Check for restarted brokers before a controller starts. The partition states that it writes would look
+            // newer than their restart, and hide it.
             return check_rollback(&self.ports, None, &plan, self.options())
                 .await
                 .map(|()| None)
@@ -142,7 +143,7 @@ impl RollbackJob {
         let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
         let mut report = RollbackReport { leftover_topics, ..report_outcome(self.target, state, &done, &brokers) };
 
-        // Before the copy no broker has heard of a controller.
+        // Topics can be misplaced only after the copy, because no broker knows our controllers before that.
         let was_relay = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
         if was_relay && done.other_kraft_controller.is_none() {
             match repair_late_topics(&self.store, &image, done.elected, self.order.election_max).await {
@@ -276,21 +277,23 @@ impl RollbackContext {
 
     async fn carry_out(&self, order: RollbackOrder, is_automatic: bool) -> Result<RollbackReport, Failure> {
         let is_active = wait_until_leading(&*self.log).await?;
-        // Otherwise a change made meanwhile would be acknowledged and then lost.
-        let one_at_a_time = Arc::clone(&self.turns.turn).lock_owned().await;
+        // Hold the write lock, because a change that is made during the rollback would be acknowledged and then lost.
+        let write_lock = Arc::clone(&self.turns.turn).lock_owned().await;
 
         let log = Arc::clone(&self.log);
         let store = Arc::clone(&self.store);
         // A leader that was elected in the middle of a rollback runs no migration: it only finishes the rollback.
         let handle = if is_active { Some(self.handle.clone()) } else { None };
-        let place = self.connector.describe();
-        let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
+        let zookeeper = self.connector.describe();
+        let work = RollbackJob::new(log, store, handle, &self.data_dir, zookeeper, order, self.interceptor.as_ref());
 
         let over = self.outcome.clone();
         let status = self.handle.watch();
         let log = Arc::clone(&self.log);
         let this = self.clone();
-        self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
+        if !order.dry_run {
+            self.turns.closed.store(true, Ordering::SeqCst);
+        }
 
         let working = tokio::spawn(async move {
             let result = work.run().await;
@@ -308,7 +311,7 @@ impl RollbackContext {
                 }
                 Ok(_) | Err(_) => {}
             }
-            drop(one_at_a_time);
+            drop(write_lock);
             result
         });
         working
@@ -350,16 +353,16 @@ impl RollbackKeeper for QuorumKeeper {
     }
 
     async fn begin(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {
-        // The quorum comes first, because the others don't see this directory, and it would stay sealed if they can't
-        // be told.
+        // The quorum is sealed first. If this directory were sealed first and the quorum then could not be reached, the
+        // directory would stay sealed without the other controllers knowing.
         self.report_progress(Some(QuorumSeal::RollbackBegun)).await?;
-        let kept = self.own.begin(plan).await;
-        if kept.is_err()
+        let begun = self.own.begin(plan).await;
+        if begun.is_err()
             && let Err(error) = self.report_progress(None).await
         {
             tracing::warn!(%error, "the quorum's log still says that a rollback has begun; run the rollback again");
         }
-        kept
+        begun
     }
 
     async fn abandon(&self) -> metadata_core::error::Result<()> {
@@ -373,37 +376,41 @@ impl RollbackKeeper for QuorumKeeper {
     }
 }
 
-/// Follows the seal of the log. When another member has rolled back, this directory is sealed as well, and nothing is
-/// left to control. Nothing is left either once the log is handed over, unless this directory was taken back
-/// (`opens_again`).
+/// Watches the seal of the log, and ends this controller's work through `outcome`:
+/// - when another member has rolled back. This directory is then sealed as well;
+/// - when the log is handed over, unless this directory was taken back from Kafka (`opens_again`).
 pub(crate) async fn follow_seal(
     log: Arc<dyn QuorumLog>,
     data_dir: PathBuf,
-    over: watch::Sender<EndingResult>,
+    outcome: watch::Sender<EndingResult>,
     writes_closed: Arc<AtomicBool>,
     mut opens_again: bool,
 ) {
     let mut known = log.seal();
     loop {
-        // The next hand-over counts once the last one is known to be undone, which may be so from the start.
-        opens_again &= known != Some(QuorumSeal::HandOverUndone);
+        // Once the last hand-over is undone, which it may be from the start, the next one must end this controller
+        // again.
+        if known == Some(QuorumSeal::HandOverUndone) {
+            opens_again = false;
+        }
         let ending = match known {
             Some(QuorumSeal::RolledBack) => Some(ShutdownReason::RolledBack),
             Some(QuorumSeal::HandedOver) if !opens_again => Some(ShutdownReason::HandedOver),
             _ => None,
         };
+        // If writes are closed, this controller is rolling back or handing over itself, and sets the outcome there.
         if ending.is_some() && writes_closed.load(Ordering::SeqCst) {
             return;
         }
         if ending == Some(ShutdownReason::HandedOver) {
-            over.send_replace(Some(Ok(ShutdownReason::HandedOver)));
+            outcome.send_replace(Some(Ok(ShutdownReason::HandedOver)));
             return;
         }
         if ending == Some(ShutdownReason::RolledBack) {
-            return end_after_rollback(seal_keeper(&data_dir, &*log), &over).await;
+            return end_after_rollback(seal_keeper(&data_dir, &*log), &outcome).await;
         }
-        let Ok(now) = log.seal_changed(known).await else { return };
-        known = now;
+        let Ok(changed) = log.seal_changed(known).await else { return };
+        known = changed;
     }
 }
 
@@ -412,15 +419,15 @@ fn seal_keeper(data_dir: &Path, log: &dyn QuorumLog) -> SealKeeper {
 }
 
 /// Seals the directory of a controller that did not finish the rollback itself, and ends its work.
-async fn end_after_rollback(keeper: SealKeeper, over: &watch::Sender<EndingResult>) {
+async fn end_after_rollback(keeper: SealKeeper, outcome: &watch::Sender<EndingResult>) {
     let sealed = tokio::task::spawn_blocking(move || keeper.seal_after_another()).await;
     if let Ok(Err(error)) = sealed {
         tracing::error!(%error, "the data directory could not be sealed: do not start a controller in it again");
     }
-    over.send_if_modified(|over| {
-        let first = over.is_none();
-        over.get_or_insert(Ok(ShutdownReason::RolledBack));
-        first
+    outcome.send_if_modified(|outcome| {
+        let is_first = outcome.is_none();
+        outcome.get_or_insert(Ok(ShutdownReason::RolledBack));
+        is_first
     });
 }
 
@@ -462,8 +469,9 @@ pub async fn check_nothing_to_roll_back(
     let absent = DataDir { path: path.to_owned(), ..DataDir::placeholder(cluster_id) };
     let version = MetadataVersion::LATEST_PRODUCTION;
     let store = zk_store(Arc::clone(&options.connector), &options.settings, absent.quorum(), version, None);
-    // The partitions come first, because an election in between would put their epochs above the controller's.
-    let partitions = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
+    // Read the partitions first. Otherwise a controller election between the two reads could make their epochs look
+    // higher than `/controller_epoch`.
+    let partition_epoch_max = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
     let governance = store.read_active_controller().await.map_err(explain_rollback_error)?;
 
     let mut traces = Vec::new();
@@ -473,7 +481,7 @@ pub async fn check_nothing_to_roll_back(
     if let Some((id, Some(_))) = governance.controller {
         traces.push(format!("/controller belongs to KRaft controller {id}"));
     }
-    if partitions > governance.epoch {
+    if partition_epoch_max > governance.epoch {
         traces.push(
             "/controller_epoch is below the epoch of a partition, so no controller can serve that one".to_owned(),
         );
@@ -488,8 +496,8 @@ pub async fn check_nothing_to_roll_back(
         return Ok(report_nothing_taken(place, &governance));
     }
 
-    let kraft = governance.controller.and_then(|(_, epoch)| epoch);
-    let raised = fencing::choose_rollback_epoch(governance.epoch.max(partitions), kraft);
+    let kraft_epoch = governance.controller.and_then(|(_, epoch)| epoch);
+    let raised = fencing::choose_rollback_epoch(governance.epoch.max(partition_epoch_max), kraft_epoch);
     let raised = raised.map_err(|refusal| explain_rollback_error(refusal.into()))?.0;
     Err(Failure::blocked(format!("{} is not a data directory, but there is something to roll back", path.display()))
         .whys(traces)

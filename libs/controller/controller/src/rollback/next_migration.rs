@@ -1,8 +1,8 @@
 //! A new migration in a data directory whose last one was rolled back.
 //!
-//! Its log is sealed for good, because a forgotten controller must not claim ZooKeeper again. With one restart no
-//! controller claims anything before the operator runs `takeover`, so a new migration may begin in the same directory, beside
-//! the old log.
+//! The old log is sealed for good, because a forgotten controller must not claim ZooKeeper again. But in the procedure
+//! with one restart, no controller claims anything until the operator orders the takeover. So a new migration may
+//! safely begin in the same directory, once the old log has been moved into a subfolder.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -29,22 +29,22 @@ const LOCK: &str = ".lock";
 pub(crate) fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
     let Some(done_ms) = RollbackSeal::read(data_dir)?.and_then(|seal| seal.done_ms) else { return Ok(None) };
     let _hold = DirectoryHold::take(data_dir)?;
-    let apart = data_dir.join(FOLDER).join(done_ms.to_string());
+    let destination = data_dir.join(FOLDER).join(done_ms.to_string());
     let failed = |error: io::Error| {
-        Failure::failed(format!("the log of the last migration can't be moved to {}", apart.display()))
+        Failure::failed(format!("the log of the last migration can't be moved to {}", destination.display()))
             .because(&error)
             .next("check the permissions of the data directory, or use a new one")
     };
-    fs::create_dir_all(&apart).map_err(failed)?;
+    fs::create_dir_all(&destination).map_err(failed)?;
     let names = fs::read_dir(data_dir).map_err(failed)?.map(|entry| Ok(entry?.file_name()));
     let names = names.collect::<io::Result<Vec<_>>>().map_err(failed)?;
     let stay = [FOLDER, LOCK, ROLLBACK_FILE];
     let moved = names.iter().filter(|name| !stay.iter().any(|stay| *name == stay));
     // The seal goes last, because no controller starts here while it exists.
     for name in moved.map(AsRef::as_ref).chain([Path::new(ROLLBACK_FILE)]) {
-        fs::rename(data_dir.join(name), apart.join(name)).map_err(failed)?;
+        fs::rename(data_dir.join(name), destination.join(name)).map_err(failed)?;
     }
-    Ok(Some(apart))
+    Ok(Some(destination))
 }
 
 /// The ids of the logs that were set aside in this directory. One that can't be read is left out. Blocks on the disk.

@@ -17,18 +17,18 @@ pub(crate) struct RollbackTarget {
     pub(crate) zookeeper: String,
 }
 
-fn report_plan(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPlan) -> RollbackReport {
+fn report_plan(target: RollbackTarget, state: ZkMigrationState, plan: &RollbackPlan) -> RollbackReport {
     let partitions = &plan.partitions;
-    let kept_in = match &place.data_dir {
+    let kept_in = match &target.data_dir {
         Some(dir) if plan.has_writes() => Some(format!("{dir}/{ROLLBACK_FILE}")),
         _ => None,
     };
     RollbackReport {
         start_state: plan.start_state,
         migration_state: state,
-        cluster_id: place.cluster_id,
-        data_dir: place.data_dir,
-        zookeeper: place.zookeeper,
+        cluster_id: target.cluster_id,
+        data_dir: target.data_dir,
+        zookeeper: target.zookeeper,
         epoch_before: plan.raise.map(|raise| raise.present.0),
         epoch_raised: plan.raise.map(|raise| raise.raised.0),
         partition_epoch_max: partitions.epoch_max.map(|epoch| epoch.0),
@@ -59,25 +59,25 @@ pub(crate) fn with_objections(report: RollbackReport, objections: RollbackObject
 }
 
 pub(crate) fn report_dry_run(
-    place: RollbackTarget,
+    target: RollbackTarget,
     state: ZkMigrationState,
     plan: &RollbackPlan,
-    now: &ActiveZkController,
+    governance: &ActiveZkController,
     assigned: &BTreeMap<NodeId, u64>,
 ) -> RollbackReport {
     let report = RollbackReport {
         dry_run: true,
         rolled_back: matches!(plan.start_state, RollbackStartState::RolledBack),
-        epoch: now.epoch.map(|epoch| epoch.0),
-        elected: now.elected_broker().map(|id| id.0),
-        ..report_plan(place, state, plan)
+        epoch: governance.epoch.map(|epoch| epoch.0),
+        elected: governance.elected_broker().map(|id| id.0),
+        ..report_plan(target, state, plan)
     };
-    let report = with_brokers(report, &now.brokers, assigned);
+    let report = with_brokers(report, &governance.brokers, assigned);
     RollbackReport { steps: steps(plan, state, &report), ..report }
 }
 
 pub(crate) fn report_outcome(
-    place: RollbackTarget,
+    target: RollbackTarget,
     state: ZkMigrationState,
     done: &RollbackOutcome,
     assigned: &BTreeMap<NodeId, u64>,
@@ -93,23 +93,23 @@ pub(crate) fn report_outcome(
         troubles: done.describe_problems(),
         was_begun_before: done.was_begun_before,
         leftover_replicas: by_number(done.leftover_replicas.clone()),
-        ..report_plan(place, state, &done.plan)
+        ..report_plan(target, state, &done.plan)
     };
     let report = with_brokers(report, &done.brokers, assigned);
     RollbackReport { steps: steps(&done.plan, state, &report), ..report }
 }
 
-pub(crate) fn report_nothing_taken(place: RollbackTarget, now: &ActiveZkController) -> RollbackReport {
+pub(crate) fn report_nothing_taken(target: RollbackTarget, governance: &ActiveZkController) -> RollbackReport {
     let report = RollbackReport {
         start_state: RollbackStartState::NothingTaken,
         migration_state: ZkMigrationState::None,
-        cluster_id: place.cluster_id,
-        zookeeper: place.zookeeper,
-        epoch: now.epoch.map(|epoch| epoch.0),
-        elected: now.elected_broker().map(|id| id.0),
+        cluster_id: target.cluster_id,
+        zookeeper: target.zookeeper,
+        epoch: governance.epoch.map(|epoch| epoch.0),
+        elected: governance.elected_broker().map(|id| id.0),
         ..RollbackReport::default()
     };
-    with_brokers(report, &now.brokers, &BTreeMap::new())
+    with_brokers(report, &governance.brokers, &BTreeMap::new())
 }
 
 fn by_number(leftovers: LeftoverReplicas) -> BTreeMap<i32, BTreeSet<String>> {

@@ -1,5 +1,6 @@
-//! Finishes a rollback that was begun and interrupted. No broker is served meanwhile, so it waits for an operator only if
-//! the role is still ours and a broker was restarted, which could cost messages.
+//! Finishes a rollback that was begun and interrupted. No broker is served until then, so this needs no operator. The
+//! one exception is that we still hold the controller role and a broker was restarted, because going on could then lose
+//! messages.
 //!
 //! | this controller | does |
 //! | --- | --- |
@@ -7,7 +8,8 @@
 //! | follows a leader | nothing: the leader's seal reaches it |
 //! | has no leader | reads ZooKeeper, and stops if the role was given back, because the others may have stopped |
 //!
-//! The last row also holds for a controller that has the copy of a trial, and was down when its rollback began.
+//! The last row also applies to a controller that has the copied metadata of a trial, and was down when the trial's
+//! rollback began.
 
 use std::time::Duration;
 
@@ -18,10 +20,12 @@ use tokio::time::sleep;
 
 use super::{RollbackContext, end_after_rollback, seal_keeper};
 
-/// The pause before each attempt. It is longer than an election takes, so that a leader gets to tell all members.
+/// The pause before each attempt. It is longer than an election takes, so that a new leader has time to replicate its
+/// seal to all members.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// No client waits for the election.
+/// The order for each attempt. It does not wait for the brokers to elect a controller, because no client needs the
+/// result.
 const ORDER: RollbackOrder = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
 
 impl RollbackContext {
@@ -34,7 +38,7 @@ impl RollbackContext {
             if self.outcome.borrow().is_some() {
                 return;
             }
-            // Before the copy it is no sign of anything if ZooKeeper has no trace of this log.
+            // Only after the copy does it indicate a rollback if ZooKeeper has no trace of this log.
             let is_copied = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
             let may_have_missed_end = is_copied && is_on_trial(&*self.log) && self.log.quorum().leader.is_none();
             if may_have_missed_end && matches!(self.store.has_trace_of_quorum().await, Ok(false)) {
@@ -46,8 +50,8 @@ impl RollbackContext {
             if self.log.seal() == Some(QuorumSeal::RolledBack) {
                 return end_after_rollback(keeper(), &self.outcome).await;
             }
-            let Ok(now) = self.log.wait_for_leadership(None).await else { return };
-            match now.leader {
+            let Ok(leadership) = self.log.wait_for_leadership(None).await else { return };
+            match leadership.leader {
                 Some(leader) if leader == self.data_dir.node_id => {
                     if let Err(failure) = self.run_automatic(ORDER).await {
                         let code = failure.list_codes().join(",");

@@ -21,8 +21,8 @@ use zk_session::config::ZkSettings;
 
 use super::start::{NOT_FIT, is_first_start};
 
-/// How long a check waits for the lists, which is enough for a small cluster. For a larger one the caller tries again,
-/// so that `status` shows what it waits for.
+/// How long a call waits for the access lists to be read, which is enough for a small cluster. For a larger one the
+/// call fails and is repeated, so that `status` can show what the migration waits for.
 const LISTS_WITHIN: Duration = Duration::from_secs(3);
 
 /// Refuses a controller that could not write every znode, or would leave its own znodes open where the brokers' are
@@ -43,8 +43,8 @@ async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> Stor
         .map_err(|failure| Error::not_applied(ErrorKind::Invalid, with_steps(&failure)))
 }
 
-/// [`check_lists`] for a cluster that is not migrated yet. It begins when this controller begins to lead, and its
-/// result holds for that leadership.
+/// Runs [`check_lists`] for a cluster that is not migrated yet. The check starts when this controller becomes the
+/// leader, and its result is valid for that epoch.
 pub(crate) struct AccessListCheck {
     log: Arc<dyn MetadataLog>,
     connector: Arc<dyn ZkConnector>,

@@ -27,8 +27,8 @@ impl CheckedStore {
         }
     }
 
-    /// If one of our controllers has claimed ZooKeeper already, the brokers have no controller until this one takes
-    /// over, so that must not wait for this check.
+    /// Skips the check if one of our controllers has claimed ZooKeeper already. The brokers then have no controller
+    /// until this one takes over, so there is no time to wait.
     async fn check_lists(&self, leadership: &KraftLeadership, survey: &ClaimSurvey) -> StoreResult<()> {
         match &self.lists {
             Some(lists) if !survey.holds_role && survey.next == ClaimFollowUp::Copy => {

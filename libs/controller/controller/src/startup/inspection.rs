@@ -14,7 +14,7 @@ use znodes::znode::path;
 /// How many children of the root are tried as chroots, for the hint in an error.
 const CHROOTS_TRIED_MAX: usize = 200;
 
-/// After this time the operator is told what is waited for, because a wrong address fails only after 18 seconds.
+/// After this time a warning says that there is no session yet, because a wrong address fails only after 18 seconds.
 const SILENT_MAX: Duration = Duration::from_secs(3);
 
 /// What the first inspection found.
@@ -88,24 +88,24 @@ pub(crate) async fn inspect_cluster_if_reachable(
 }
 
 async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<ClusterSummary, Failure> {
-    let doing = |error: ZkError| Failure::from(error).while_doing(format!("can't read ZooKeeper at {place}"));
+    let read_failure = |error: ZkError| Failure::from(error).while_doing(format!("can't read ZooKeeper at {place}"));
     // Without a sync the server may return data that is older than a broker's latest write.
-    session.sync("/").await.map_err(doing)?;
+    session.sync("/").await.map_err(read_failure)?;
     let reads = vec![
         ZkRead::Data(path::CLUSTER_ID.to_owned()),
         ZkRead::Data(path::TOPICS.to_owned()),
         ZkRead::Children(path::BROKER_IDS.to_owned()),
     ];
-    let mut outcomes = session.multi_read(reads).await.map_err(doing)?.into_iter();
+    let mut outcomes = session.multi_read(reads).await.map_err(read_failure)?.into_iter();
 
-    let mut next = |path: &str| match outcomes.next() {
+    let mut next_outcome = |path: &str| match outcomes.next() {
         Some(ReadOutcome::Failed(ZkCode::NoNode)) | None => Ok(None),
-        Some(ReadOutcome::Failed(code)) => Err(doing(ZkError::definite(code, path))),
+        Some(ReadOutcome::Failed(code)) => Err(read_failure(ZkError::definite(code, path))),
         Some(outcome) => Ok(Some(outcome)),
     };
-    let cluster = next(path::CLUSTER_ID)?;
-    let topics = next(path::TOPICS)?;
-    let alive = next(path::BROKER_IDS)?;
+    let cluster = next_outcome(path::CLUSTER_ID)?;
+    let topics = next_outcome(path::TOPICS)?;
+    let alive = next_outcome(path::BROKER_IDS)?;
 
     let Some(ReadOutcome::Data(cluster)) = cluster else { return Err(report_missing_cluster(session, &place).await) };
     let cluster_id = decode_cluster_id(&cluster.data).map_err(|error| {
@@ -117,7 +117,7 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
     match (topics, alive) {
         (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
             let topics = u64::try_from(topics.stat.num_children).unwrap_or_default();
-            let (alive, ownerless) = split_by_owner(session, alive).await.map_err(doing)?;
+            let (alive, ownerless) = split_by_owner(session, alive).await.map_err(read_failure)?;
             Ok(ClusterSummary { connect_string: place, cluster_id, topics, alive, ownerless })
         }
         (topics, _) => {
@@ -155,12 +155,12 @@ async fn report_missing_cluster(session: &dyn ZkSession, place: &str) -> Failure
     let failure = Failure::failed(format!("there is no Kafka cluster in ZooKeeper at {place}"))
         .why(format!("{} does not exist", path::CLUSTER_ID));
     match find_chroots_below(session).await.unwrap_or_default() {
-        found if found.is_empty() => {
+        chroots if chroots.is_empty() => {
             failure.next("check the address and the chroot: they must be those in the brokers' zookeeper.connect")
         }
-        found => failure.next(format!(
+        chroots => failure.next(format!(
             "there is a cluster below it: add the chroot, for example {place}{}",
-            found.join(&format!(" or {place}"))
+            chroots.join(&format!(" or {place}"))
         )),
     }
 }

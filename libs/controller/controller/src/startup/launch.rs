@@ -38,8 +38,8 @@ pub(crate) fn check_options(options: &ControllerOptions, id: NodeId) -> Result<(
     )
 }
 
-/// Applies the rules to a controller whose log has this image. From the claim on the brokers have no other controllers,
-/// so a finding is only logged.
+/// Applies the rules to a controller whose log has this image. Once ZooKeeper is claimed a finding is only logged,
+/// because the brokers then depend on these controllers.
 ///
 /// # Errors
 /// Blocked, with every reason; or ZooKeeper can't be read before the claim.

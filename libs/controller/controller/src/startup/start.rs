@@ -26,7 +26,8 @@ pub(super) fn is_uncopied(image: &MetadataImage) -> bool {
     matches!(LogPhase::of(image), LogPhase::Empty | LogPhase::PreMigration)
 }
 
-/// Without a migration there may be no ZooKeeper at all.
+/// Whether the migration is enabled, and nothing is copied yet. With the migration disabled there may be no ZooKeeper
+/// to check.
 pub(super) fn is_first_start(image: &MetadataImage, settings: &ZkSettings) -> bool {
     is_uncopied(image) && settings.migration_enable != Some(false)
 }
@@ -63,7 +64,7 @@ pub async fn gather_start_facts(
         }
     }
 
-    // That may take a read of every entry, and only a controller without an authorizer needs it.
+    // This may have to read every ACL znode, so it is done only for a controller without an authorizer, which needs it.
     if !controllers.names_authorizer {
         facts.zookeeper.guarded_resource = find_guarded_resource(image, connector.as_ref()).await?;
     }
@@ -84,7 +85,7 @@ pub fn refuse_start(facts: &ClusterFacts, image: &MetadataImage, settings: &ZkSe
     refuse(&found, NOT_FIT)
 }
 
-/// Gets a ticket for each listener with Kerberos from the KDC, and opens it with the keytab.
+/// Tests the keytab of each listener with Kerberos: gets a ticket from the KDC, and decrypts it with the keytab.
 async fn try_keytabs(controllers: &mut ControllerFacts) -> Result<(), Failure> {
     for (name, service) in controllers.kerberos.clone() {
         if name != controllers.own_listener && !controllers.relays.contains_key(&name) {

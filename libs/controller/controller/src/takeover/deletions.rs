@@ -1,4 +1,5 @@
-//! Deletions that the brokers' own controller has begun. Only it knows which brokers still have replicas, so a takeover lets it finish.
+//! Waits for topic deletions that the brokers' own controller has begun. Only that controller knows which brokers still
+//! have replicas, so a takeover lets it finish.
 //!
 //! | a topic is marked for deletion | then |
 //! | --- | --- |

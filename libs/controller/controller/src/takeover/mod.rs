@@ -1,5 +1,5 @@
-//! Sees a takeover through: brokers that run without migration settings either show that they work with this
-//! controller, or get their own one back.
+//! Carries a takeover through to its end. Either the brokers without migration settings show that they work with this
+//! controller, or the controller role is given back to them.
 //!
 //! The operator's order to take over is kept in the quorum's log until then. So it does not matter which controller leads at the end,
 //! nor whether the operator is still connected: a leader that is elected in between starts the proof from the
@@ -33,7 +33,7 @@ use crate::report::refusal::reasons_of;
 use crate::rollback::RollbackContext;
 use crate::takeover_order::StoredOrder;
 
-/// How often it is checked what brokers have shown.
+/// How often the brokers' evidence is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long to wait after a failed attempt to give the role back.
@@ -47,13 +47,13 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 pub(crate) enum TakeoverOutcome {
     /// Every broker works with this controller.
     Proved,
-    /// Something kept the brokers waiting. Nothing was taken from them, and nothing will be until the next order.
+    /// The takeover was kept waiting for too long. ZooKeeper was not claimed, and won't be until the next order.
     NotTakenOver { why: Vec<String> },
     /// The brokers have their own controller back, because they did not work with this one, or, if `lacks` is empty,
     /// because a trial is over.
     RolledBack { lacks: Vec<String>, rolled_back: TakeoverRollback },
-    /// The role can't be given back now. This is retried until it succeeds, or until the brokers have shown what they
-    /// lack.
+    /// The controller role can't be given back now. This is retried until it succeeds, or until the brokers have given
+    /// the evidence that `lacks` lists.
     RollbackFailed { lacks: Vec<String>, why: Vec<String>, codes: Vec<String> },
 }
 
@@ -85,16 +85,20 @@ struct OrderProgress {
     order: TakeoverRequest,
     /// The epoch in which this controller leads.
     epoch: KRaftLeaderEpoch,
-    /// Whether the migration was ordered to take over. Once is enough, because each time makes it retry at once.
+    /// Whether the order was passed to the migration. That is done only once, because each time makes the migration
+    /// retry immediately.
     is_order_sent: bool,
     last_checked_at: Instant,
     spent: TimeSpent,
-    /// All brokers that have been alive since the order. One that our requests brought down is no longer in
-    /// `/brokers/ids`, and has proved nothing.
+    /// All brokers that have been alive since the order. They are remembered because a broker that our requests have
+    /// crashed is no longer in `/brokers/ids`, but must still fail the proof.
     alive: BTreeSet<NodeId>,
+    /// When the proof of a trial succeeded.
     proved: Option<Instant>,
+    /// When the last attempt to give the role back failed.
     failed_rollback: Option<Instant>,
-    /// Why the migration was stopped to give the role back. After that nothing else is left to do.
+    /// The reasons for a rollback that has stopped the migration and then failed. Once this is set, only the rollback
+    /// is retried.
     rollback_reasons: Option<Vec<String>>,
 }
 
@@ -123,13 +127,14 @@ impl TakeoverContext {
         let mut last: Option<OrderProgress> = None;
         loop {
             ticks.tick().await;
-            // The order is read second, so that it includes what every earlier leader did to it.
+            // Read the epoch before the order, so that the order includes the changes of all earlier leaders.
             let epoch = self.wait_for_leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
             let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
             let standing = if is_finalized { None } else { StoredOrder::of(&*self.log) };
 
-            // Followers do this too, so that it holds from the moment at which one is elected.
+            // Topic deletions are paused until the takeover is proved. Followers do this too, so that it is already in
+            // effect when one of them is elected.
             let is_trial_proved = last.as_ref().is_some_and(|progress| progress.proved.is_some());
             let is_unproved = standing.as_ref().is_some_and(|standing| !standing.proved) && !is_trial_proved;
             self.rollback_context.turns.deletions_paused.send_replace(is_unproved);
@@ -150,15 +155,15 @@ impl TakeoverContext {
                 continue;
             }
 
-            let mut known = match last.take() {
-                Some(known) if known.order == standing.order && known.epoch == epoch => known,
+            let mut progress = match last.take() {
+                Some(progress) if progress.order == standing.order && progress.epoch == epoch => progress,
                 _ => OrderProgress::new(standing.order, epoch),
             };
-            let is_due = known.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER);
-            if is_due && self.advance(&mut known).await {
+            let is_due = progress.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER);
+            if is_due && self.advance(&mut progress).await {
                 return;
             }
-            last = Some(known);
+            last = Some(progress);
         }
     }
 
@@ -174,78 +179,81 @@ impl TakeoverContext {
     /// The epoch in which this controller is responsible for the order, if it is. No leader is active on a log with an
     /// unfinished rollback, but the leader must still finish it.
     async fn wait_for_leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
-        let now = self.log.wait_for_leadership(None).await.ok()?;
-        if now.leader != Some(self.own) {
+        let leadership = self.log.wait_for_leadership(None).await.ok()?;
+        if leadership.leader != Some(self.own) {
             return None;
         }
-        if now.active || self.rollback_context.has_begun() { Some(now.epoch) } else { None }
+        if leadership.active || self.rollback_context.has_begun() { Some(leadership.epoch) } else { None }
     }
 
     /// Takes the next step. Returns whether there is nothing left to control.
-    async fn advance(&self, known: &mut OrderProgress) -> bool {
-        if let Some(lacks) = known.rollback_reasons.clone() {
-            return self.roll_back(known, lacks).await;
+    async fn advance(&self, progress: &mut OrderProgress) -> bool {
+        if let Some(lacks) = progress.rollback_reasons.clone() {
+            return self.roll_back(progress, lacks).await;
         }
         if self.rollback_context.has_begun() {
-            // What brokers show now does not count, because the next leader could not become active.
-            let mut lacks = self.lacks(known);
+            // The rollback must be finished whatever the brokers show now, because no later leader could become active
+            // on the sealed log.
+            let mut lacks = self.lacks(progress);
             lacks.push("the controllers had already begun to give the role back to the brokers".to_owned());
-            return self.roll_back(known, lacks).await;
+            return self.roll_back(progress, lacks).await;
         }
-        // The order may have been given to an earlier leader.
-        if !known.is_order_sent && self.handle.take_over(known.epoch, known.order.without.clone()).await.is_err() {
+        // The migration may not know the order yet, because the operator may have given it to an earlier leader.
+        if !progress.is_order_sent
+            && self.handle.take_over(progress.epoch, progress.order.without.clone()).await.is_err()
+        {
             return true;
         }
-        known.is_order_sent = true;
-        let moment = self.read_state(known);
-        match decide_next_step(&known.order, moment) {
+        progress.is_order_sent = true;
+        let state = self.read_state(progress);
+        match decide_next_step(&progress.order, state) {
             TakeoverStep::Wait => {}
-            TakeoverStep::Proved if known.order.trial_seconds.is_some() => known.proved = Some(Instant::now()),
-            TakeoverStep::Proved => self.mark_proved(known).await,
-            TakeoverStep::GiveUp => return self.give_up(known).await,
+            TakeoverStep::Proved if progress.order.trial_seconds.is_some() => progress.proved = Some(Instant::now()),
+            TakeoverStep::Proved => self.mark_proved(progress).await,
+            TakeoverStep::GiveUp => return self.give_up(progress).await,
             TakeoverStep::RollBack(lacks) => {
                 self.service.abandon_proof().await;
-                return self.roll_back(known, lacks).await;
+                return self.roll_back(progress, lacks).await;
             }
         }
         false
     }
 
-    fn read_state(&self, known: &mut OrderProgress) -> TakeoverState {
+    fn read_state(&self, progress: &mut OrderProgress) -> TakeoverState {
         let status = self.handle.watch().borrow().clone();
         // Before everything is copied, brokers get no request that could bring them down.
         if status.log_state != ZkMigrationState::Migration {
-            known.alive.clear();
+            progress.alive.clear();
         }
-        known.alive.extend(status.brokers.keys());
+        progress.alive.extend(status.brokers.keys());
         let activity = TakeoverActivity::of(&status);
-        known.spent.add_time(activity, known.last_checked_at.elapsed());
-        known.last_checked_at = Instant::now();
+        progress.spent.add_time(activity, progress.last_checked_at.elapsed());
+        progress.last_checked_at = Instant::now();
         TakeoverState {
             activity,
-            spent: known.spent,
-            lacks: self.lacks(known),
-            proved: known.proved.map(|at| at.elapsed()),
+            spent: progress.spent,
+            lacks: self.lacks(progress),
+            proved: progress.proved.map(|at| at.elapsed()),
         }
     }
 
-    /// What brokers have not shown yet, except for those that were left out.
-    fn lacks(&self, known: &OrderProgress) -> Vec<String> {
+    /// The evidence that brokers have not given yet, except for the brokers that the order leaves out.
+    fn lacks(&self, progress: &OrderProgress) -> Vec<String> {
         let image = self.log.image();
         let evidence = self.service.evidence();
         proof::describe_missing_proof(
             &image,
             evidence.as_ref(),
-            &known.alive,
-            &known.order.without,
+            &progress.alive,
+            &progress.order.without,
             self.own,
             Instant::now(),
         )
     }
 
     /// Marks the order as done. It stays in the log only if brokers were left out, to remember them.
-    async fn mark_proved(&self, known: &OrderProgress) {
-        let Some(standing) = StoredOrder::of(&*self.log).filter(|standing| standing.order == known.order) else {
+    async fn mark_proved(&self, progress: &OrderProgress) {
+        let Some(standing) = StoredOrder::of(&*self.log).filter(|standing| standing.order == progress.order) else {
             return;
         };
         let standing = StoredOrder { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
@@ -261,7 +269,8 @@ impl TakeoverContext {
         standing.uncompared.iter().copied().filter(|id| !is_compared(id)).collect()
     }
 
-    /// Tells every later leader which of the brokers that were left out have compared their topic ids by now.
+    /// Records in the order which of the left-out brokers have compared their topic ids by now, so that later leaders
+    /// know.
     async fn record_comparisons(&self, standing: StoredOrder) {
         let uncompared = self.still_uncompared(&standing);
         if uncompared != standing.uncompared
@@ -274,33 +283,34 @@ impl TakeoverContext {
     /// Ends an order with which the migration does not get as far as dual-write. It must not be carried out hours
     /// later, when the operator no longer expects it, and brokers whose controller role was taken must not be left
     /// without a controller.
-    async fn give_up(&self, known: &mut OrderProgress) -> bool {
+    async fn give_up(&self, progress: &mut OrderProgress) -> bool {
         let status = self.handle.watch().borrow().clone();
         let mut why = reasons_of(&status);
         if why.is_empty() {
             why.push(format!("the migration has been in state {} for too long", status.state));
         }
-        // The migration is told of the order again, unless the order is taken back.
-        known.is_order_sent = false;
+        // If the order is not withdrawn below, it must be passed to the migration again.
+        progress.is_order_sent = false;
         // From here on nothing new is claimed.
         let Ok(state) = self.handle.cancel_takeover().await else { return true };
+        // The migration has made progress in the meantime, so don't give up yet.
         if state != status.state {
             return false;
         }
         match self.rollback_context.has_claimed_zookeeper().await {
-            Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
-            Ok(true) => return self.roll_back(known, why).await,
+            Ok(true) if has_waited_for_zookeeper(&status) => progress.spent.waiting = Duration::ZERO,
+            Ok(true) => return self.roll_back(progress, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
                 Ok(()) => drop(self.outcome.send_replace(Some(TakeoverOutcome::NotTakenOver { why }))),
                 Err(error) => tracing::debug!(%error, "the order stands until it can be taken back"),
             },
-            Err(failure) => self.note_failed_rollback(known, why, &failure),
+            Err(failure) => self.note_failed_rollback(progress, why, &failure),
         }
         false
     }
 
     /// Returns whether the brokers have their own controller again. The outcome is published either way.
-    async fn roll_back(&self, known: &mut OrderProgress, lacks: Vec<String>) -> bool {
+    async fn roll_back(&self, progress: &mut OrderProgress, lacks: Vec<String>) -> bool {
         if !lacks.is_empty() {
             tracing::warn!(
                 ?lacks,
@@ -317,21 +327,21 @@ impl TakeoverContext {
             }
             Err(failure) => {
                 if self.handle.watch().has_changed().is_err() {
-                    known.rollback_reasons = Some(lacks.clone());
+                    progress.rollback_reasons = Some(lacks.clone());
                 }
-                self.note_failed_rollback(known, lacks, &failure);
+                self.note_failed_rollback(progress, lacks, &failure);
                 false
             }
         }
     }
 
-    fn note_failed_rollback(&self, known: &mut OrderProgress, lacks: Vec<String>, failure: &Failure) {
+    fn note_failed_rollback(&self, progress: &mut OrderProgress, lacks: Vec<String>, failure: &Failure) {
         let mut codes = failure.list_codes();
         codes.push(MessageCode::RoleNotReturned.to_string());
         tracing::warn!(code = %codes.join(","), %failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let mut why = vec![failure.what().to_owned()];
         why.extend_from_slice(failure.reasons());
         self.outcome.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why, codes }));
-        known.failed_rollback = Some(Instant::now());
+        progress.failed_rollback = Some(Instant::now());
     }
 }

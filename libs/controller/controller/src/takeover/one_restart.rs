@@ -2,8 +2,8 @@
 
 use diagnostics::{Failure, OperatorAction};
 
-/// Refuses `takeover` if the controllers have no relay, because nothing waits for it then, and brokers
-/// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.
+/// Refuses `takeover` for controllers without a relay. They don't wait for an order, and brokers that they don't serve
+/// would be reported as taken over. `serves` says whether they serve brokers at all.
 pub(crate) fn refuse_needless_takeover(serves: bool) -> Failure {
     let refused = Failure::blocked("these controllers can't take over brokers on request")
         .why("the controllers' file has no key zk2kraft.relay.*");

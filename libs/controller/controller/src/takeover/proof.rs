@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use crate::report::served_brokers::{list_lacks, report_served_brokers};
 
-/// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
-/// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
-/// `evidence` is that of the brokers in `/brokers/ids`; `None` while they are unknown.
+/// Describes, in sentences, all the evidence that controller `own` still needs. It needs some from every broker in
+/// ZooKeeper mode that runs, that has replicas, or that it has `seen` since the order, except for those in `without`.
+/// `evidence` covers the brokers in `/brokers/ids`; it is `None` while they are unknown.
 pub(crate) fn describe_missing_proof(
     image: &MetadataImage,
     evidence: Option<&BTreeMap<NodeId, BrokerEvidence>>,

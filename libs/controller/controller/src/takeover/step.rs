@@ -1,4 +1,4 @@
-//! The next step of a takeover: a table.
+//! Decides the next step of a takeover, by this table:
 //!
 //! | the migration | a broker has not shown everything | then |
 //! | --- | --- | --- |
@@ -24,8 +24,8 @@ const WAITS_MAX: Duration = Duration::from_secs(60);
 /// How long the copy may take, even for the largest cluster.
 const COPIES_MAX: Duration = Duration::from_secs(3600);
 
-/// ZooKeeper may become unreachable in between. Brokers then have to show everything again and get the full time for
-/// it, but in all at most this many times that long.
+/// If ZooKeeper becomes unreachable during the proof, it is claimed again, and the brokers get the full time for a new
+/// proof. All attempts together may take at most this many times as long.
 const CLAIMS_MAX: u32 = 5;
 
 /// What the migration does about a takeover.
@@ -56,9 +56,9 @@ impl TakeoverActivity {
     }
 }
 
-/// Whether a new leader has only waited for its first survey of ZooKeeper, or for the order after that survey. If the role is
-/// taken, such a leader's timeout starts over once ZooKeeper answers, because only it knows which brokers were restarted
-/// while they had no controller.
+/// Whether a new leader has only been waiting for its first survey of ZooKeeper, or for the order after that survey. If
+/// we already hold the controller role, such a leader does not roll back: its timeout starts over once ZooKeeper
+/// answers. That is because only this leader can find out which brokers were restarted while they had no controller.
 pub(crate) fn has_waited_for_zookeeper(status: &MigrationStatus) -> bool {
     status.state == DriverState::WaitForControllerQuorum
         && matches!(status.decision, None | Some(DriverDecision::ResumeCopy))
@@ -112,14 +112,14 @@ pub(crate) enum TakeoverStep {
     Proved,
     /// The migration does not get as far as dual-write.
     GiveUp,
-    /// The brokers get their own controller back, because they have not shown this with the present one; if the list is
-    /// empty, because a trial is over.
+    /// Give the controller role back to the brokers. The list has the evidence that they have failed to give; if it is
+    /// empty, a trial is over.
     RollBack(Vec<String>),
 }
 
 /// Decides the next step by the table above.
-pub(crate) fn decide_next_step(order: &TakeoverRequest, moment: TakeoverState) -> TakeoverStep {
-    let TakeoverState { activity, spent, lacks, proved } = moment;
+pub(crate) fn decide_next_step(order: &TakeoverRequest, state: TakeoverState) -> TakeoverStep {
+    let TakeoverState { activity, spent, lacks, proved } = state;
     match (activity, proved, order.trial()) {
         (TakeoverActivity::Nothing, ..) => TakeoverStep::GiveUp,
         (TakeoverActivity::Waits, ..) if spent.waiting >= WAITS_MAX => TakeoverStep::GiveUp,

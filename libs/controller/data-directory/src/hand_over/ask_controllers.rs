@@ -24,7 +24,7 @@ use super::left_behind::{ControllerProbe, KafkasLog, LeftBehindDirectory};
 /// A running controller answers all requests within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Versions that Kafka 3.9 and every 4.x support, and our controllers for the requests that they get.
+/// Versions that Kafka 3.9 and every 4.x support. Our own controllers support them too, for the requests sent to them.
 const API_VERSIONS: i16 = 0;
 const DESCRIBE_QUORUM: i16 = 1;
 const FETCH: i16 = 13;
@@ -32,7 +32,7 @@ const FETCH: i16 = 13;
 /// Kafka's id of the metadata log (`Uuid.METADATA_TOPIC_ID`).
 const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
-/// How to reach them, and the log with which theirs are compared.
+/// How to connect to the other controllers, and the local log with which theirs are compared.
 pub(super) struct ControllerQuery<'a> {
     protocol: SecurityProtocol,
     security: ChannelSecurity,
@@ -68,7 +68,7 @@ impl<'a> ControllerQuery<'a> {
         };
         let mut connection = BrokerConnection::open(&endpoint, &self.security, self.local_directory.node_id).await?;
         let known = connection.ask(&ApiVersionsRequest::default(), API_VERSIONS).await?;
-        // Our controllers have their own elections, and don't support this request (KIP-595).
+        // Only Kafka's controllers support `Vote` (KIP-595), because ours have their own protocol for elections.
         if !known.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16) {
             return Ok(ControllerProbe::Ours);
         }
@@ -80,7 +80,8 @@ impl<'a> ControllerQuery<'a> {
         let quorum = connection.ask(&request, DESCRIBE_QUORUM).await?;
         check_authorized("DescribeQuorum", quorum.error_code)?;
         let partition = quorum.topics.first().and_then(|topic| topic.partitions.first());
-        // A controller that does not lead answers with an error. Before a majority follows there is no high watermark.
+        // A controller that does not lead answers with an error. A leader has no high watermark until a majority
+        // follows it.
         let Some(led) = partition.filter(|partition| partition.error_code == 0 && partition.high_watermark >= 0) else {
             return Ok(ControllerProbe::KafkaNonLeader);
         };
@@ -132,7 +133,8 @@ fn interpret_fetch_response(answer: &FetchResponse) -> Result<Option<KafkasLog>,
         return Ok(None);
     }
     check_authorized("Fetch", partition.error_code)?;
-    // If it answers with a snapshot, the log here is so old that Kafka's no longer reaches back to its end.
+    // If the leader answers with a snapshot, the local log is so old that Kafka's no longer reaches back to its end.
+    // That does not count as a difference.
     let differs = partition.diverging_epoch != fetch_response::EpochEndOffset::default();
     let log = if differs { KafkasLog::LacksTheEnd } else { KafkasLog::ExtendsOurs };
     Ok(Some(log))

@@ -36,7 +36,8 @@ const METADATA_VERSION: i16 = 12;
 struct HandOverBaseline {
     directory: PathBuf,
     record: HandOverRecord,
-    /// `None` once Kafka has cleaned that part of the log up. `migrate` may be continued weeks after the hand-over.
+    /// The metadata at the hand-over; `None` once Kafka has deleted that part of the log. That can happen because
+    /// `migrate` may be continued weeks after the hand-over.
     image: Option<MetadataImage>,
 }
 
@@ -54,8 +55,8 @@ impl HandOverBaseline {
     /// Refuses a log in which Kafka's leader has replaced what was handed over.
     fn check_unchanged(&self) -> Result<(), Failure> {
         let Some(before) = &self.image else { return Ok(()) };
-        let Some(now) = Self::read(&self.directory)?.image else { return Ok(()) };
-        if now.same_metadata(before) {
+        let Some(reread) = Self::read(&self.directory)?.image else { return Ok(()) };
+        if reread.same_metadata(before) {
             return Ok(());
         }
         Err(Failure::damaged("Kafka's log is not the one that was handed over")
@@ -66,16 +67,16 @@ impl HandOverBaseline {
     /// Refuses a leader that was elected by other voters than those to which the log was handed over, because the rest
     /// may elect a second one.
     fn check_voters(&self, leader: NodeId) -> Result<(), Failure> {
-        // Once the voters are in the log (KIP-853), the file does not name them.
-        let now = read_quorum_state(&self.directory)?.voters;
+        // Once the voters are in the log (KIP-853), `quorum-state` no longer names them, and the list is empty.
+        let elected_by = read_quorum_state(&self.directory)?.voters;
         let path = self.directory.join(KAFKA_PROPERTIES);
-        let written = Properties::read(&path).ok().and_then(|file| file.get(VOTERS)?.parse::<QuorumVoters>().ok());
-        let Some(written) = written else { return Ok(()) };
-        if now.is_empty() {
+        let configured = Properties::read(&path).ok().and_then(|file| file.get(VOTERS)?.parse::<QuorumVoters>().ok());
+        let Some(configured) = configured else { return Ok(()) };
+        if elected_by.is_empty() {
             return Ok(());
         }
-        let written: BTreeSet<NodeId> = written.0.into_keys().collect();
-        if now.iter().copied().collect::<BTreeSet<_>>() == written {
+        let configured: BTreeSet<NodeId> = configured.0.into_keys().collect();
+        if elected_by.iter().copied().collect::<BTreeSet<_>>() == configured {
             return Ok(());
         }
 
@@ -86,8 +87,8 @@ impl HandOverBaseline {
         .why(format!(
             "its {VOTERS} names {}, but should name {}: the others may elect a second leader, and then changes are \
              lost",
-            ids(&mut now.into_iter()),
-            ids(&mut written.into_iter()),
+            ids(&mut elected_by.into_iter()),
+            ids(&mut configured.into_iter()),
         ))
         .next("stop all of Kafka's controllers")
         .next(format!(
@@ -99,9 +100,9 @@ impl HandOverBaseline {
 
     /// The present leader and its epoch, if there has been one since the hand-over.
     fn read_new_leader(&self) -> Option<(NodeId, i32)> {
-        let found = read_quorum_state(&self.directory).ok()?;
-        let leader = found.leader?;
-        let epoch = found.leader_epoch.0;
+        let state = read_quorum_state(&self.directory).ok()?;
+        let leader = state.leader?;
+        let epoch = state.leader_epoch.0;
         if epoch > self.record.epoch { Some((leader, epoch)) } else { None }
     }
 }
@@ -208,24 +209,25 @@ fn list_leaderless(before: &TopicsImage, now: &TopicsImage, answer: &MetadataRes
     lost.filter_map(|(key, _)| Some(format!("{}-{}", now.name(key.topic_id)?, key.partition))).collect()
 }
 
-/// Where to ask a broker, in order. Another `listener` than ours may have other users, and a login that fails there would count as a
-/// client's that is refused. So only those without a login follow.
+/// The endpoints at which to ask a broker, in order: first `listener`, for which our credentials are meant, then the
+/// plaintext ones. Other listeners may have other users, and a failed login there would be counted as a client that is
+/// refused. If `listener` is unknown, all endpoints are tried.
 fn choose_endpoints<'a>(
     all: &'a BTreeMap<String, ListenerEndpoint>,
     listener: Option<&str>,
 ) -> Vec<&'a ListenerEndpoint> {
-    let Some(own) = listener.and_then(|name| all.get(name)) else { return all.values().collect() };
-    let mut chosen = vec![own];
+    let Some(preferred) = listener.and_then(|name| all.get(name)) else { return all.values().collect() };
+    let mut chosen = vec![preferred];
     for other in all.values() {
-        if other != own && other.security_protocol == SecurityProtocol::PLAINTEXT.number() {
+        if other != preferred && other.security_protocol == SecurityProtocol::PLAINTEXT.number() {
             chosen.push(other);
         }
     }
     chosen
 }
 
-/// The metadata that the first broker to answer reports to clients. Its most complete answer counts, because on some listeners we are a user
-/// from whom it hides topics.
+/// Fetches the metadata from the first broker that answers. Of that broker's answers the one with the most topics
+/// counts, because on some listeners our user may not see all topics.
 async fn fetch_metadata(
     image: &MetadataImage,
     security: &ChannelSecurity,

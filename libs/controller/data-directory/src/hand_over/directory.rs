@@ -81,13 +81,13 @@ impl HandOverRecord {
     pub fn hand_over(data_dir: &Path) -> Result<Self, Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
         let is_kafkas = is_handed_over(data_dir);
-        let noted = Self::read(data_dir)?;
-        if is_kafkas && let Some(noted) = noted {
-            return Ok(noted);
+        let record = Self::read(data_dir)?;
+        if is_kafkas && let Some(record) = record {
+            return Ok(record);
         }
 
-        let noted = Self::capture(data_dir)?;
-        noted.write(data_dir)?;
+        let record = Self::capture(data_dir)?;
+        record.write(data_dir)?;
         for entry in fs::read_dir(data_dir).map_err(failed("read", data_dir))? {
             let entry = entry.map_err(failed("read", data_dir))?;
             // Damaged caches that were set aside have the same prefix.
@@ -97,12 +97,14 @@ impl HandOverRecord {
         }
         move_to(&data_dir.join(RAFT_DIR), &set_aside_dir(data_dir).join(RAFT_DIR))?;
         move_to(&data_dir.join(AUDIT_FILE), &set_aside_dir(data_dir).join(AUDIT_FILE))?;
-        Ok(noted)
+        Ok(record)
     }
 
-    /// Takes a directory back. The next start of our controller opens the quorum's log again. Returns whether the
-    /// directory had been handed over. If it was left behind it gets the record as well, because its log may contain the
-    /// hand-over all the same, and its controller must not stop because of that.
+    /// Takes a directory back from Kafka, so that our controller reopens the quorum's log at its next start. Returns
+    /// whether the directory had been handed over.
+    ///
+    /// A directory that was left behind gets the record as well. Its log may still contain the seal of the hand-over,
+    /// and the record keeps its controller from stopping because of that.
     ///
     /// # Errors
     /// As [`Self::check_take_back`]; or it can't be changed.
@@ -110,11 +112,11 @@ impl HandOverRecord {
         Self::check_take_back(data_dir)?;
         let _hold = DirectoryHold::take(data_dir)?;
         let was_handed_over = is_handed_over(data_dir);
-        let noted = match Self::read(data_dir)? {
-            Some(noted) => noted,
+        let record = match Self::read(data_dir)? {
+            Some(record) => record,
             None => Self::capture(data_dir)?,
         };
-        Self { taken_back: true, ..noted }.write(data_dir)?;
+        Self { taken_back: true, ..record }.write(data_dir)?;
         move_to(&set_aside_dir(data_dir).join(AUDIT_FILE), &data_dir.join(AUDIT_FILE))?;
         move_to(&set_aside_dir(data_dir).join(RAFT_DIR), &data_dir.join(RAFT_DIR))?;
         Ok(was_handed_over)
@@ -128,14 +130,14 @@ impl HandOverRecord {
         let _hold = DirectoryHold::take(data_dir)?;
         let path = data_dir.display();
         let is_kafkas = is_handed_over(data_dir);
-        let noted = Self::read(data_dir)?;
-        if is_kafkas && let Some(noted) = noted {
-            let now = Self::capture(data_dir)?;
-            if now.end_offset != noted.end_offset || now.epoch != noted.epoch {
+        let record = Self::read(data_dir)?;
+        if is_kafkas && let Some(record) = record {
+            let current = Self::capture(data_dir)?;
+            if current.end_offset != record.end_offset || current.epoch != record.epoch {
                 return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))
                     .why(format!(
                         "it was handed over at offset {} in epoch {}, and is now at offset {} in epoch {}",
-                        noted.end_offset, noted.epoch, now.end_offset, now.epoch
+                        record.end_offset, record.epoch, current.end_offset, current.epoch
                     ))
                     .next(
                         "go on with Kafka's controllers, because only they have the changes that were acknowledged \

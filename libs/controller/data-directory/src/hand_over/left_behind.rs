@@ -1,9 +1,10 @@
 //! Whether the directory of a controller that was left behind may be handed over to Apache Kafka as well.
 //!
 //! Its own log does not contain the hand-over, because the controller was unreachable, perhaps since before the
-//! migration was finalized. So the other controllers are asked. If one of Kafka's leads, a majority has handed its
-//! directories over, and ours can't lead any more, whatever this log says. And if Kafka's log goes on from the end of
-//! this one, nothing is lost when the two are joined. The first row that fits:
+//! migration was finalized. So the other controllers are asked. If one of Kafka's controllers leads, a majority of the
+//! directories has been handed over, and none of our controllers can lead any more, whatever this log says. If Kafka's
+//! log also continues from the end of this one, nothing is lost when this directory joins them. The first matching row
+//! applies:
 //!
 //! | at the addresses of the others | the log here | |
 //! | --- | --- | --- |
@@ -145,7 +146,7 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
 fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, ControllerProbe>) -> Result<(), Failure> {
     let is_finalized = here.state == ZkMigrationState::PostMigration;
     let not_finalized = format!("the log here is in state {}: the migration was not finalized by then", here.state);
-    let as_before = |failure: Failure, condition: &str| {
+    let advise_restart = |failure: Failure, condition: &str| {
         let failure = failure.next(format!("{condition}start the controller there as before"));
         let failure = if is_finalized {
             failure
@@ -158,7 +159,7 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
     if answers.is_empty() {
         return match is_finalized {
             true => Ok(()),
-            false => Err(as_before(Failure::blocked("nothing was handed over").why(not_finalized), "")),
+            false => Err(advise_restart(Failure::blocked("nothing was handed over").why(not_finalized), "")),
         };
     }
 
@@ -187,16 +188,16 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
         refused = refused.why(not_finalized);
     }
     if answers.values().any(|answer| *answer == ControllerProbe::Ours) {
-        return Err(as_before(refused, ""));
+        return Err(advise_restart(refused, ""));
     }
     let refused = refused.next(
         "start Kafka's controllers on the directories that were handed over, at least a majority, then run the same \
          command again",
     );
-    if is_finalized { Err(refused) } else { Err(as_before(refused, "if none was handed over, ")) }
+    if is_finalized { Err(refused) } else { Err(advise_restart(refused, "if none was handed over, ")) }
 }
 
-/// Judges the log here by that of Kafka's leader.
+/// Refuses the directory unless Kafka's leader has the same cluster and voters, and its log contains the local one.
 fn compare_with_leader(
     here: &LeftBehindDirectory,
     leader: NodeId,

@@ -9,16 +9,16 @@ use super::HandOverRecord;
 /// The pause between attempts to open the log again. A new leader refuses until its own first entries are committed.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 
-/// Opens the log again in a directory that was taken back from Kafka, once this controller leads. Runs until this
-/// controller knows that the log is open, and only then removes the record: after an earlier restart it must not take the
-/// undone hand-over for a valid one.
+/// Reopens the log of a directory that was taken back from Kafka, once this controller leads. Runs until this
+/// controller has seen that the log is open, and only then removes the hand-over record. If the controller restarted
+/// earlier without the record, it would take the undone hand-over for a valid one.
 pub async fn reopen_log(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
-    let own = log.node_id();
+    let own_id = log.node_id();
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
-        let Ok(now) = log.wait_for_leadership(None).await else { return };
+        let Ok(leadership) = log.wait_for_leadership(None).await else { return };
         // `--undo` leaves its record in any directory, but must not undo a rollback.
         let is_rolled_back = matches!(log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack));
-        if now.leader == Some(own)
+        if leadership.leader == Some(own_id)
             && !is_rolled_back
             && let Err(error) = log.set_seal(Some(QuorumSeal::HandOverUndone)).await
         {

@@ -1,5 +1,5 @@
-//! The configuration of the Apache Kafka controller that replaces one of ours: our file, less our keys and ZooKeeper's. So it is at the
-//! same address, as strictly secured, and on the same directory.
+//! The configuration of the Apache Kafka controller that replaces one of ours. It is our file without our own keys and
+//! ZooKeeper's, so Kafka's controller has the same address, security and directory.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -24,8 +24,9 @@ pub const KAFKA_PROPERTIES: &str = "kafka.properties";
 #[derive(Debug, Clone)]
 pub struct SuccessorConfig {
     properties: Properties,
-    /// Further lines for the restart of a broker: those of our file with which the operator has accepted differences from
-    /// the brokers' settings, or has chosen their new release; and an authority that brokers don't have yet.
+    /// Further lines that are needed when a broker is restarted: the lines of our file with which the operator has
+    /// accepted differing settings or chosen the target release, and the quorum's certificate authority if brokers
+    /// don't trust it yet.
     pub for_brokers: Properties,
     /// The principal of Kafka's controllers at each other's listener, or why there is none.
     pub principal: Result<KafkaPrincipal, MissingFact>,
@@ -65,7 +66,8 @@ impl SuccessorConfig {
                 ));
         }
 
-        // No broker has the quorum's authority in a truststore of its own.
+        // If the listener uses the quorum's own certificate authority, pass that to the brokers, because none of them
+        // has it in its truststore.
         if let Some(path) = ours.get_for_listener(name, "ssl.truststore.location")
             && ours.get(keys::PEER_TRUSTSTORE) == Some(path)
         {
@@ -78,7 +80,8 @@ impl SuccessorConfig {
 
         if let Some(mechanism) = settings.mechanism() {
             successor.properties.set("sasl.mechanism.controller.protocol", mechanism);
-            // Ours accepted no other, whatever the file lists. By default Kafka's OAUTHBEARER accepts unsigned tokens.
+            // Enable only the mechanism that our controller accepted, whatever the file lists. Kafka's OAUTHBEARER, for
+            // example, accepts unsigned tokens by default.
             successor.properties.set(&format!("{prefix}.sasl.enabled.mechanisms"), mechanism);
         }
         if let Some(service) = &settings.kerberos {
@@ -165,8 +168,9 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
     Ok(principal)
 }
 
-/// The host of controller `id`, if Kafka's controllers would not take the certificate at the controllers' listener for that host's. Without an
-/// id, it is enough that it names any of them. A certificate that can't be read is refused when a controller starts.
+/// Returns the host of controller `id` if the certificate of the controllers' listener does not name it, so that
+/// Kafka's controllers would reject it. Without an id, the certificate only has to name the host of any one voter. A
+/// certificate that can't be read is not reported here, because a controller refuses it when it starts.
 pub fn find_uncertified_host(quorum: &QuorumConfig, id: Option<NodeId>) -> Option<String> {
     let properties = &quorum.properties;
     let name = &quorum.listener_name;
@@ -205,7 +209,7 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
     if let Some(bound) = &config.listener
         && let Some(voter_address) = voter_address
     {
-        // Ours also listens as a broker.
+        // Our file also lists the relays among the listeners, while Kafka's controller gets only its own.
         file.remove(keys::LISTENERS);
         file.remove(ADVERTISED_LISTENERS);
         VoterListener { name, bound, voter_address }.add_to(&mut file);

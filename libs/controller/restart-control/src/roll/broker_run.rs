@@ -3,10 +3,11 @@
 use metadata_core::image::BrokerRegistration;
 use serde::{Deserialize, Serialize};
 
-/// One run of a broker.
+/// Identifies one run of a broker, from a start to the next stop.
 ///
-/// Its epoch alone would not do. That is a transaction id of ZooKeeper in one mode and an offset of the log in the other,
-/// and the two can be equal. The mode is kept as the sign, because the whole ledger must fit into 1,024 bytes.
+/// The broker epoch alone is not enough. It is a transaction id of ZooKeeper in one mode and an offset of the log in
+/// the other, and the two can be equal. So an epoch of ZooKeeper mode is stored with all bits inverted, which makes it
+/// negative. A separate field would take too much room, because the whole ledger must fit into 1,024 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BrokerRun(i64);
 

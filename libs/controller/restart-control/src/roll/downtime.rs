@@ -29,7 +29,7 @@ pub(super) async fn is_refusing_connections(network: &dyn NetworkTransport, endp
 pub(super) struct DowntimeTracker(BTreeMap<NodeId, (Instant, Instant)>);
 
 impl DowntimeTracker {
-    /// Takes the brokers that have refused a connection `now`. The series of every other broker ends.
+    /// Records which brokers have refused a connection `now`. The series of every other broker ends.
     pub(super) fn record(&mut self, refusing: impl IntoIterator<Item = NodeId>, now: Instant) {
         let series = |id| match self.0.get(&id) {
             Some((first, _)) => (id, (*first, now)),

@@ -15,8 +15,9 @@ const SUFFIX: &str = ".json";
 
 type EndOffsetsByBroker = BTreeMap<NodeId, EndOffsets>;
 
-/// The end offsets of every broker that this controller has measured. A broker without partitions of its own has an empty
-/// entry, and so has one that has shown after its restart that it has everything. A missing entry means *unknown*.
+/// The end offsets of every broker that this controller has measured. A broker's entry is empty if it is not the only
+/// in-sync replica of any partition, or if it has shown after its restart that it has lost nothing. A missing entry
+/// means *unknown*.
 pub(super) struct EndOffsetFiles {
     folder: PathBuf,
     /// Read from the files at the first use.
@@ -38,7 +39,8 @@ impl EndOffsetFiles {
         MutexGuard::map(known, Option::get_or_insert_default)
     }
 
-    /// Changes a broker's entry, or an empty one if it has none, and saves it. A failure only makes the file older.
+    /// Changes a broker's entry, or an empty one if it has none, and saves it. If saving fails, that is only logged,
+    /// and the file keeps its old content.
     pub(super) async fn update(&self, id: NodeId, change: impl FnOnce(&mut EndOffsets)) {
         let mut all = self.load_all().await;
         let mut changed = all.get(&id).cloned().unwrap_or_default();
@@ -54,7 +56,8 @@ impl EndOffsetFiles {
         }
     }
 
-    /// Removes a broker's entry if it is empty, because the broker has partitions of its own now and can't be asked.
+    /// Removes a broker's entry if it is empty, which makes it unknown. This is for a broker that has become the only
+    /// in-sync replica of a partition, and has not reported its end offset.
     pub(super) async fn forget_if_empty(&self, id: NodeId) {
         let mut all = self.load_all().await;
         if all.get(&id) == Some(&EndOffsets::default()) {

@@ -23,16 +23,16 @@ pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpo
     let unreplicated = unreplicated.into_iter().flat_map(|topic_id| {
         topics.partitions(topic_id).map(move |(partition, _)| TopicPartition { topic_id, partition })
     });
-    let mut found: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
+    let mut by_broker: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
     for TopicPartition { topic_id, partition } in unreplicated.chain(topics.tally().unsettled()) {
         if let Some(name) = topics.name(topic_id)
-            && let Some(now) = topics.partition(topic_id, partition)
-            && let [only] = now.isr[..]
+            && let Some(registration) = topics.partition(topic_id, partition)
+            && let [only] = registration.isr[..]
         {
-            found.entry(only).or_default().insert((Arc::clone(name), partition), now.leader_epoch);
+            by_broker.entry(only).or_default().insert((Arc::clone(name), partition), registration.leader_epoch);
         }
     }
-    found
+    by_broker
 }
 
 /// How far the partitions of one broker were written before its restart: an epoch of each, and its end offset. Topics
@@ -41,8 +41,8 @@ pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpo
 pub(super) struct EndOffsets(BTreeMap<TopicPartition, (LeaderEpoch, i64)>);
 
 impl EndOffsets {
-    /// Takes the broker's answer for `epochs`. A lower offset does not replace a higher one, because it may come from a
-    /// broker that has already lost its messages.
+    /// Records the end offsets that the broker has reported for `epochs`. A lower offset does not replace a higher one,
+    /// because it may come from a broker that has already lost its messages.
     pub(super) fn record(&mut self, image: &MetadataImage, epochs: &LeaderEpochs, ends: &BTreeMap<PartitionName, i64>) {
         self.0.retain(|place, _| image.topics().name(place.topic_id).is_some());
         for (name @ (topic, partition), end) in ends {
@@ -55,7 +55,7 @@ impl EndOffsets {
         }
     }
 
-    /// Those of `epochs` that are not known to have messages.
+    /// Keeps only those partitions in `epochs` that are not known to have messages.
     pub(super) fn still_empty(&self, image: &MetadataImage, mut epochs: LeaderEpochs) -> LeaderEpochs {
         epochs.retain(|(topic, partition), _| {
             let place = image.topics().id(topic).map(|topic_id| TopicPartition { topic_id, partition: *partition });

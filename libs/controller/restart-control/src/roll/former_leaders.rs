@@ -14,15 +14,16 @@ use super::broker_run::BrokerRun;
 use super::report::list_lagging_brokers;
 use crate::periods::RestartPeriods;
 
-/// A controller that does not lead may miss the return, if the partitions move on at once. It must not repeat it days later.
+/// How long after a broker is back its partitions may still be returned to it. A follower may miss that they were
+/// returned, if they move on at once, and must not return them again when it leads days later.
 const RETURNED_WITHIN: Duration = Duration::from_secs(120);
 
-/// What one broker is to get back.
+/// The partitions that one broker is to lead again after its restart.
 struct OwedPartitions {
     partitions: Vec<TopicPartition>,
-    /// Its run when it got its permit, if it was serving.
+    /// The broker's run when the permit was granted, if it was serving.
     run: Option<BrokerRun>,
-    /// Since when it is back, and in sync.
+    /// Since when the broker has been back and in sync.
     due_since: Option<Instant>,
 }
 
@@ -30,7 +31,8 @@ struct OwedPartitions {
 #[derive(Default)]
 pub(super) struct FormerLeaders {
     owed: BTreeMap<NodeId, OwedPartitions>,
-    /// The image at the last update. A broker may have begun to stop by the time its permit is seen.
+    /// The image at the last update. The former leaders are taken from it, because a broker may have begun to stop by
+    /// the time its permit is seen.
     previous: Option<MetadataImage>,
     pub(super) periods: RestartPeriods,
 }
@@ -44,7 +46,7 @@ fn find_serving_run(image: &MetadataImage, id: NodeId) -> Option<BrokerRun> {
 }
 
 impl OwedPartitions {
-    /// A broker that is down leads nothing, so it gets the partitions that prefer it.
+    /// The partitions that the broker leads. If it is down and so leads none, those whose preferred leader it is.
     fn of(image: &MetadataImage, id: NodeId) -> Self {
         let run = find_serving_run(image, id);
         let leader = |partition: &PartitionRegistration| {
@@ -62,7 +64,8 @@ impl OwedPartitions {
 }
 
 impl FormerLeaders {
-    /// Takes the open permits, and an image that is no older than they are.
+    /// Starts to track the brokers with an open permit, and forgets those whose restart is over. `image` must not be
+    /// older than the permits.
     pub(super) fn update(&mut self, permitted: &BTreeSet<NodeId>, image: &MetadataImage, now: Instant) {
         let previous = self.previous.replace(image.clone());
         for id in permitted {
@@ -76,9 +79,11 @@ impl FormerLeaders {
             _ if permitted.contains(id) => true,
             // The permit was not used.
             run @ Some(_) if run == owed.run => false,
+            // The broker is back and in sync. Keep the entry until it leads its partitions again, or the time is up.
             Some(_) if !lagging.contains(id) => {
                 now - *owed.due_since.get_or_insert(now) < RETURNED_WITHIN && owed.is_any_missing(image, *id)
             }
+            // The broker is still down or catching up. Keep the entry unless it was unregistered.
             _ => {
                 owed.due_since = None;
                 image.cluster().broker(*id).is_some()
@@ -95,7 +100,7 @@ impl FormerLeaders {
             .map(|(id, owed)| (*id, owed.partitions.as_slice()))
     }
 
-    /// Keeps a broker's claim from expiring.
+    /// Restarts the time within which a broker's partitions are to be returned, so that its entry does not expire.
     pub(super) fn postpone(&mut self, id: NodeId) {
         self.owed.entry(id).and_modify(|owed| owed.due_since = None);
     }

@@ -1,4 +1,5 @@
-//! Gives each restarted broker its partitions back. Every controller follows the restarts, so that the next leader can finish one.
+//! Makes each restarted broker the leader of its former partitions again. Every controller tracks the restarts, so that
+//! a new leader can finish one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const UPDATED_EVERY: Duration = Duration::from_millis(250);
 /// The pause while a broker's listeners don't answer as before, or the partitions can't be returned.
 const RETRIED_AFTER: Duration = Duration::from_secs(2);
 
-/// The `FormerLeaders` of one controller.
+/// Tracks the restarts for one controller, and returns the partitions while that controller is active.
 pub struct LeadershipKeeper {
     log: Arc<dyn MetadataLog>,
     ledger: Arc<LedgerKeeper>,
@@ -40,13 +41,14 @@ impl LeadershipKeeper {
         Self { log, ledger, former: Mutex::default(), unreachable: Mutex::default() }
     }
 
-    /// The permits are read under the lock, because older ones would seem to have ended unused.
+    /// Updates the former leaders from the ledger and the log. The permits are read under the lock, because with an
+    /// outdated list a new permit would seem to have ended unused.
     fn update(&self) -> MutexGuard<'_, FormerLeaders> {
         let mut former = self.former.lock();
         let ledger = self.ledger.read();
         let image = self.log.image();
         if let Ok(ledger) = ledger {
-            // A permit before the takeover is for a cluster of which the log knows nothing.
+            // Permits from before the takeover are ignored, because the log has no partitions yet.
             let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
             let permitted = if is_migrating { ledger.holders().into_keys().collect() } else { BTreeSet::new() };
             former.update(&permitted, &image, Instant::now());
@@ -59,7 +61,8 @@ impl LeadershipKeeper {
         self.update().list_due().map(|(id, _)| id).collect()
     }
 
-    /// Those of these whose listeners don't answer as before, so that clients could not reach their partitions.
+    /// Those of the due brokers whose listeners don't answer as before, so that clients could not reach their
+    /// partitions.
     pub fn list_unreachable_brokers(&self) -> BTreeSet<NodeId> {
         self.unreachable.lock().clone()
     }

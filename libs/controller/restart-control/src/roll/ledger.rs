@@ -33,8 +33,8 @@ pub struct PermitRequest<'a> {
     pub brokers: &'a [NodeId],
     /// The direction of the restart.
     pub direction: RollDirection,
-    /// For a program that keeps renewing the permit: how long it may outlive that program. Ten minutes at most, and by
-    /// default.
+    /// How long the permit stays valid after its last renewal, for a program that keeps renewing it. Ten minutes is
+    /// both the default and the maximum.
     pub valid_for: Option<Duration>,
 }
 
@@ -42,14 +42,14 @@ pub struct PermitRequest<'a> {
 struct RestartPermit {
     holder: String,
     direction: RollDirection,
-    /// `None` for a restart by hand.
+    /// How long the permit is valid after a renewal; `None` for a restart by hand.
     seconds: Option<u64>,
     /// Each broker's run when the permit was granted, if it was registered.
     brokers: BTreeMap<NodeId, Option<BrokerRun>>,
 }
 
-/// When a leader has last heard from each holder. A new leader starts with none, and so counts every permit from its
-/// own first reading of the ledger: no clock of one machine is compared with another's.
+/// When this leader has last heard from the holder of each permit. A new leader starts with no entries, and measures
+/// every permit from when it first reads the ledger. So no machine's clock is compared with another's.
 #[derive(Debug, Clone, Default)]
 pub struct PermitRenewals(BTreeMap<String, Instant>);
 
@@ -68,17 +68,22 @@ pub struct RollLedger {
 }
 
 impl RollLedger {
-    /// The ledger without the permits that are no longer open. The other methods expect such a one.
+    /// The ledger without the permits that are no longer open. Call this first, because the other methods treat every
+    /// permit as open.
     #[must_use]
     pub fn without_ended_permits(mut self, image: &MetadataImage, renewals: &mut PermitRenewals, now: Instant) -> Self {
         self.permits.retain_mut(|RestartPermit { holder, direction, seconds, brokers }| {
             brokers.retain(|id, old_run| {
                 let new_run = image.cluster().broker(*id).filter(|broker| Some(BrokerRun::of(broker)) != *old_run);
-                // A program still restarts a broker that has come back in its old mode by itself, whereas a person has
-                // given up.
-                new_run.is_none_or(|broker| {
-                    seconds.is_some() && broker.is_migrating_zk_broker != (*direction == RollDirection::Back)
-                })
+                let Some(broker) = new_run else { return true };
+                // The broker has registered again, which ends its permit. The exception is a broker that has come back
+                // in its old mode: a program will still restart it, whereas a person has given up.
+                let is_held_by_program = seconds.is_some();
+                let is_in_old_mode = match *direction {
+                    RollDirection::Forward => broker.is_migrating_zk_broker,
+                    RollDirection::Back => !broker.is_migrating_zk_broker,
+                };
+                is_held_by_program && is_in_old_mode
             });
             let renewed = *renewals.0.entry(holder.clone()).or_insert(now);
             let validity = match seconds {
@@ -115,6 +120,8 @@ impl RollLedger {
         let PermitRequest { holder, brokers, direction, valid_for } = *request;
         self.direction.require(direction)?;
         check_possible(direction, image)?;
+        // A permit for one of these brokers is in the way if someone else holds it. A permit for any other broker is in
+        // the way unless these brokers are down already.
         self.refuse_permits(|id, other| if brokers.contains(&id) { other != holder } else { !are_down })?;
         let with_run = |id: &NodeId| (*id, image.cluster().broker(*id).map(|broker| BrokerRun::of(broker)));
         for permit in &mut self.permits {

@@ -14,7 +14,8 @@ use super::{PermitRenewals, RollLedger};
 /// One controller's access to the ledger.
 pub struct LedgerKeeper {
     log: Arc<dyn QuorumLog>,
-    /// They count only within one epoch, because another leader may have heard from the holders in between.
+    /// The renewals, and the epoch in which they were made. They are discarded in a new epoch, because the holders may
+    /// have renewed their permits with another leader in between.
     renewals: parking_lot::Mutex<(KRaftLeaderEpoch, PermitRenewals)>,
     decision_lock: Mutex<()>,
 }
@@ -63,7 +64,7 @@ impl LedgerKeeper {
         Ok(())
     }
 
-    /// Waits for earlier decisions.
+    /// Locks the ledger for one decision, after all earlier decisions have finished.
     pub async fn lock(&self) -> LedgerGuard<'_> {
         LedgerGuard { keeper: self, _lock: self.decision_lock.lock().await }
     }
@@ -91,8 +92,8 @@ impl LedgerGuard<'_> {
     }
 }
 
-/// JSON in which every character is escaped that the quorum can't keep, such as a space in an operator's name. `None`
-/// if it is too long.
+/// Encodes the ledger as JSON; `None` if that is too long. The quorum stores only visible ASCII characters, so all
+/// others are escaped, such as a space in an operator's name.
 fn encode(ledger: &RollLedger) -> Option<StandingOrder> {
     let escape = |unit: u16| match u8::try_from(unit) {
         Ok(byte) if byte.is_ascii_graphic() => char::from(byte).to_string(),

@@ -23,9 +23,9 @@ pub fn report_roll(
     report_roll_leaving_out(image, alive, question, &BTreeSet::new())
 }
 
-/// The same after a `takeover` that has left brokers out. One of them that is gone, and whose replicas were moved away,
-/// is no longer waited for. It can't be unregistered yet, because only a broker in KRaft mode forwards that
-/// request.
+/// Like [`report_roll`], after a `takeover` that has left out the brokers in `left_out`. The roll no longer waits for
+/// one of them if it is gone and its replicas were moved away. Such a broker can't be unregistered yet, because only a
+/// broker in KRaft mode forwards that request.
 pub fn report_roll_leaving_out(
     image: &MetadataImage,
     alive: impl IntoIterator<Item = NodeId>,
@@ -48,10 +48,10 @@ pub fn report_roll_leaving_out(
     let proof_topics = proof_topic_names(image).map(|name| RollObstacle::ProofTopicUndeleted(name.to_owned()));
     report.cluster_obstacles.extend(proof_topics);
 
-    let meant: Vec<NodeId> = report.list_ready().into_iter().filter(|id| question.is_about(*id)).collect();
+    let candidates: Vec<NodeId> = report.list_ready().into_iter().filter(|id| question.is_about(*id)).collect();
     let rack = |id| image.cluster().broker(id).and_then(|broker| broker.rack.as_deref());
     let min_in_sync = MinInSync::of(image, question.min_in_sync);
-    report.next_group.extend(choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once));
+    report.next_group.extend(choose_restart_group(image, rack, &min_in_sync, &candidates, question.at_once));
     report
 }
 
@@ -129,27 +129,27 @@ impl BlockingPartitions {
     fn of(image: &MetadataImage, question: &RollQuestion) -> Self {
         let topics = image.topics();
         let throttled = LazyCell::new(|| list_throttled_topics(image));
-        let mut found = Self::default();
+        let mut blocking = Self::default();
         for TopicPartition { topic_id, partition: number } in topics.tally().unsettled() {
             let Some(name) = topics.name(topic_id) else { continue };
             let Some(partition) = topics.partition(topic_id, number) else { continue };
-            let alike = match partition.leader {
-                None => &mut found.leaderless,
-                Some(_) if partition.is_being_reassigned() => &mut found.moving,
-                Some(_) if throttled.contains_key(&**name) => &mut found.throttled,
-                Some(_) => &mut found.behind,
+            let sample = match partition.leader {
+                None => &mut blocking.leaderless,
+                Some(_) if partition.is_being_reassigned() => &mut blocking.moving,
+                Some(_) if throttled.contains_key(&**name) => &mut blocking.throttled,
+                Some(_) => &mut blocking.behind,
             };
-            alike.add(|| format!("{name}-{number}"));
+            sample.add(|| format!("{name}-{number}"));
         }
         let unspared = without_spare_replica(image, question.min_in_sync);
         for (name, number, partition) in
             unspared.filter(|(name, ..)| !question.accepted.covers(Code::TooFewReplicas, name))
         {
             for id in &partition.replicas {
-                found.by_broker.entry(*id).or_default().add(|| format!("{name}-{number}"));
+                blocking.by_broker.entry(*id).or_default().add(|| format!("{name}-{number}"));
             }
         }
-        found
+        blocking
     }
 
     /// What a restart must wait for.

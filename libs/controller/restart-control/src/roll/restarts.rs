@@ -36,8 +36,9 @@ const TRIED_EVERY: Duration = Duration::from_secs(1);
 /// How often end offsets are noted, besides just before a restart.
 const NOTED_EVERY: Duration = Duration::from_secs(30);
 
-/// Partitions that seem to be empty are asked for after each pause, because an emptied directory would not show in them.
-/// The pause is at least `EMPTY_PAUSE`, and `EMPTY_PAUSE_TIMES` times as long as the last round.
+/// Partitions that were empty so far are queried after every pause, because the loss of their first messages could
+/// otherwise not be detected. The pause is `EMPTY_PAUSE_TIMES` times as long as the last round took, but at least
+/// `EMPTY_PAUSE` and at most `NOTED_EVERY`.
 const EMPTY_PAUSE: Duration = Duration::from_secs(1);
 const EMPTY_PAUSE_TIMES: u32 = 20;
 
@@ -47,15 +48,15 @@ const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
 /// How long a broker may take to report end offsets.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// By the name of the listener.
+/// How each listener answers after a restart, by its name.
 type ListenerOutcomes = BTreeMap<String, ListenerOutcome>;
 
 /// How the listeners of a broker answered.
 #[derive(Clone)]
 struct ListenerBaseline {
-    /// Those that can be compared.
+    /// The answers before the restart, of the listeners that can be compared.
     before: BTreeMap<String, ListenerAnswer>,
-    /// The process whose listeners have answered as before, and how.
+    /// Once the listeners have answered no worse than before: the broker's process, and the outcomes.
     proved: Option<(IncarnationId, ListenerOutcomes)>,
 }
 
@@ -77,7 +78,7 @@ pub struct RestartTracker {
 }
 
 impl RestartTracker {
-    /// End offsets are kept in `folder`.
+    /// A tracker that keeps the end offsets in files in `folder`.
     pub fn new(
         security: ChannelSecurity,
         inter_broker_listener: String,
@@ -141,16 +142,17 @@ impl RestartTracker {
             let running = in_dual_write(&image).into_iter().filter(|(_, broker)| !broker.fenced);
             let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
             schedules.retain(|run, _| running.contains(run));
-            // For a broker that was restarted it is too late, but one without an entry gets an empty one while it needs none.
-            let known: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
-            running.retain(|(id, _)| !self.has_arrived(&image, *id) || !known.contains(id));
+            // It is too late to measure a broker that was already restarted. But if it has no entry, and is not the
+            // only in-sync replica of any partition, it gets an empty entry below.
+            let measured: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
+            running.retain(|(id, _)| !self.has_arrived(&image, *id) || !measured.contains(id));
             let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
 
             for run @ (id, _) in running {
                 if let Some(epochs) = sole.remove(&id) {
                     let schedule = schedules.entry(run).or_insert(QuerySchedule { due: began, has_failed: false });
                     self.note_due_end_offsets(&image, id, epochs, schedule, began).await;
-                } else if !known.contains(&id) {
+                } else if !measured.contains(&id) {
                     self.end_offsets.update(id, |_| {}).await;
                 }
             }
@@ -160,7 +162,8 @@ impl RestartTracker {
         }
     }
 
-    /// Asks a broker about all of `epochs` if that is due in the round that `began`, and otherwise about those that seem empty.
+    /// Asks a broker for end offsets: for all of `epochs` if that is due at `began`, the start of this round, and
+    /// otherwise only for the partitions that were empty so far.
     async fn note_due_end_offsets(
         &self,
         image: &MetadataImage,
@@ -211,7 +214,7 @@ impl RestartTracker {
         timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
     }
 
-    /// Returns for how many of the partitions the broker has no end offset.
+    /// Reads and records a broker's end offsets. Returns the number of partitions for which it has reported none.
     async fn note_end_offsets(
         &self,
         image: &MetadataImage,
@@ -240,14 +243,14 @@ impl RestartTracker {
         }
     }
 
-    /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
-    /// everything, and adds the result to `report`.
+    /// Compares the end offsets of restarted brokers with those from before, and adds the result to `report`. A broker
+    /// that has shown that it has lost nothing is not compared again.
     pub async fn compare_end_offsets(&self, image: &MetadataImage, report: &mut RollReport) {
         let (restarted, unmeasured) = {
             let known = self.end_offsets.load_all().await;
             let restarted =
                 known.iter().filter(|(id, _)| self.has_arrived(image, **id)).map(|(id, ends)| (*id, ends.clone()));
-            // A lack of knowledge never keeps a cluster from going back.
+            // Missing measurements must never block a rollback.
             let is_unknown =
                 |id: &NodeId| !self.is_going_back() && self.has_arrived(image, *id) && !known.contains_key(id);
             let mut unmeasured: BTreeSet<_> =
@@ -276,7 +279,8 @@ impl RestartTracker {
         }
     }
 
-    /// Takes the listeners and the partitions of restarted brokers as they are now, as far as that is accepted.
+    /// Discards the baseline of each restarted broker for which the operator accepts changed listeners or lost
+    /// messages.
     pub async fn accept(&self, image: &MetadataImage, accepted: &AcceptedFindings) {
         let is_changed = |id| running_kraft_broker(image, id).is_some() && accepted.covers(Code::ListenerChanged, id);
         self.lock_listener_baselines().retain(|id, _| !is_changed(*id));
@@ -365,32 +369,32 @@ impl RestartTracker {
         }
     }
 
-    /// Tries the listeners of restarted brokers, of each process until they have answered as before, and adds the
-    /// result to `report`.
+    /// Tries the listeners of restarted brokers, and adds the result to `report`. Once a broker's process has answered
+    /// as before, it is not tried again.
     pub async fn check_listeners(&self, image: &MetadataImage, report: &mut RollReport) {
         let restarted: Vec<_> = {
-            let tried = self.lock_listener_baselines();
-            let back = tried
+            let baselines = self.lock_listener_baselines();
+            let back = baselines
                 .iter()
-                .filter_map(|(id, tried)| Some((*id, running_kraft_broker(image, *id)?.clone(), tried.clone())));
+                .filter_map(|(id, baseline)| Some((*id, running_kraft_broker(image, *id)?.clone(), baseline.clone())));
             back.collect()
         };
-        for (id, broker, tried) in restarted {
-            let judged = match tried.proved {
-                Some((incarnation, judged)) if incarnation == broker.incarnation_id => judged,
+        for (id, broker, baseline) in restarted {
+            let outcomes = match baseline.proved {
+                Some((incarnation, outcomes)) if incarnation == broker.incarnation_id => outcomes,
                 _ => {
-                    let known = tried.before.iter();
+                    let known = baseline.before.iter();
                     let expected = known.map(|(name, answer)| (name.clone(), answer.mechanisms.first().cloned()));
                     let now = try_listeners(&*self.security.network(), &broker, &expected.collect()).await;
-                    let judged = compare_listeners(&tried.before, &now);
-                    let is_worse = judged.values().any(|outcome| matches!(outcome, ListenerOutcome::Worse(_)));
-                    if !is_worse && let Some(tried) = self.lock_listener_baselines().get_mut(&id) {
-                        tried.proved = Some((broker.incarnation_id, judged.clone()));
+                    let outcomes = compare_listeners(&baseline.before, &now);
+                    let is_worse = outcomes.values().any(|outcome| matches!(outcome, ListenerOutcome::Worse(_)));
+                    if !is_worse && let Some(baseline) = self.lock_listener_baselines().get_mut(&id) {
+                        baseline.proved = Some((broker.incarnation_id, outcomes.clone()));
                     }
-                    judged
+                    outcomes
                 }
             };
-            report.broker_mut(id).listeners = Some(judged);
+            report.broker_mut(id).listeners = Some(outcomes);
         }
     }
 }

@@ -9,10 +9,10 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
 
-/// Brokers of one rack that may all be down at the same time, at most `at_most`: the first of `ready`, and others beside
-/// which every partition can still be written. Brokers without a rack count as one rack.
+/// Chooses up to `at_most` brokers of one rack that may all be down at the same time, so that every partition can still
+/// be written. The rack is that of the first broker in `ready`. Brokers without a rack count as one rack.
 ///
-/// Each of `ready` may be down alone, and every replica is in sync.
+/// The caller has checked that each broker in `ready` may be down alone, and that every replica is in sync.
 pub(super) fn choose_restart_group<'a>(
     image: &MetadataImage,
     rack: impl Fn(NodeId) -> Option<&'a str>,
@@ -32,6 +32,7 @@ pub(super) fn choose_restart_group<'a>(
             let may_be_down = partition.replicas.len().saturating_sub(min_in_sync).max(1);
             let mut down: Vec<NodeId> = partition.replicas.iter().copied().filter(|id| chosen.contains(id)).collect();
             if down.len() > may_be_down {
+                // Keep `first`, and then the lowest ids.
                 down.sort_unstable_by_key(|id| (id != first, *id));
                 for id in down.iter().skip(may_be_down) {
                     chosen.remove(id);

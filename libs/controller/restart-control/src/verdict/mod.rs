@@ -1,7 +1,8 @@
 //! What the controllers see of the clients during the restarts (`docs/design/verdict.md`).
 //!
-//! Every controller keeps asking the brokers for offsets (`observer`, `requests`), and never for a message. Everything else is pure:
-//! `watch` has what was seen of `topics` and `groups`, with the `moves` of each offset, and makes the `ClientVerdict` from that.
+//! Every controller keeps asking the brokers for offsets (`observer`, `requests`), but never reads a message. The rest
+//! is pure: `moves` tracks when an offset changes, `topics` and `groups` apply that to each topic and group, and
+//! `watch` combines them into the `ClientVerdict`.
 //! The command line adds what only the brokers' machines show, and the result is a `RollCall`.
 
 mod groups;

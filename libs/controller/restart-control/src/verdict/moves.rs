@@ -16,16 +16,18 @@ pub(super) enum OffsetUsage {
     Idle,
     /// It has moved since the last restart.
     InUse,
-    /// It was busy until that restart, and may move any moment.
+    /// It was busy until the last restart, and may move again at any moment.
     Awaited,
     /// It has moved, but not since the last restart.
     Silent,
 }
 
-/// The moments are those of the polls that have seen the offset.
+/// When one offset has moved. All times are those of polls, because an offset is only seen when it is polled.
 #[derive(Debug, Clone)]
 pub(super) struct OffsetMoves {
+    /// The last poll that saw the offset.
     pub(super) seen_at: Instant,
+    /// How many polls have seen it move.
     pub(super) count: u32,
     /// The poll that has seen its last move.
     moved_at: Instant,

@@ -26,8 +26,8 @@ use super::watch::{ClientWatch, ClusterActivity, RollPosition};
 use crate::periods::RestartPeriods;
 use crate::roll::{BrokerRun, LeadershipKeeper};
 
-/// The pause between two polls while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a poll
-/// takes, up to `PAUSE_MAX`.
+/// The pause between two polls is `PAUSE_TIMES` times as long as the last poll took, up to `PAUSE_MAX`. It is at least
+/// `SHORT_PAUSE` while a verdict or the baseline is awaited, and at least `LONG_PAUSE` at other times.
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 const PAUSE_TIMES: u32 = 10;
@@ -59,11 +59,11 @@ fn read_clock() -> i64 {
 
 /// The topics that are watched, and the partitions of these by leader.
 fn choose_partitions(image: &MetadataImage) -> (BTreeSet<Arc<str>>, BTreeMap<NodeId, PartitionsByTopic>) {
-    let own = BTreeSet::from_iter(proof_topics(image));
+    let proof_topic_ids = BTreeSet::from_iter(proof_topics(image));
     let mut count = 0;
     let mut watched = BTreeSet::new();
     let mut by_leader = BTreeMap::<_, PartitionsByTopic>::new();
-    for (id, name) in image.topics().iter().filter(|(id, _)| !own.contains(id)) {
+    for (id, name) in image.topics().iter().filter(|(id, _)| !proof_topic_ids.contains(id)) {
         if count >= WATCHED_MAX {
             break;
         }
@@ -140,8 +140,11 @@ impl ClientObserver {
                 _ => (LONG_PAUSE, PAUSE_MAX),
             };
             let pause = |took: Duration| (took * PAUSE_TIMES).clamp(shortest, longest);
-            // A poll during a restart is slow if a broker hangs, which must not delay the verdict.
-            if last.is_none_or(|(end, took)| began - end >= pause(took) || restarts.last_end() > Some(end - took)) {
+            // Poll at once if a restart has ended since the last poll began. That poll may have been slow because a
+            // broker hung, and the long pause after it must not delay the verdict.
+            let is_due =
+                last.is_none_or(|(end, took)| began - end >= pause(took) || restarts.last_end() > Some(end - took));
+            if is_due {
                 self.poll(&mut lines, &mut denied, &restarts, began).await;
                 last = Some((Instant::now(), began.elapsed()));
             }
@@ -208,7 +211,7 @@ impl ClientObserver {
         if !self.watch.lock().topics.values().any(|topic| topic.has_unexamined_transaction(now)) {
             return;
         }
-        // Half of their age leaves room for clocks that differ.
+        // These transactions have been open for `PATIENCE`. Asking for half that age allows for clocks that differ.
         let began_before = read_clock() - i64::try_from(PATIENCE.as_millis() / 2).unwrap_or_default();
         let asked = lines.values_mut().map(|line| line.list_partitions_in_transactions(began_before));
         let answers = Vec::from_iter(join_all(asked).await.into_iter().flatten());

@@ -14,7 +14,7 @@ use metadata_core::id::PartitionId;
 
 use super::groups::CommittedOffsets;
 
-/// Every broker from 2.8 to 4.x supports these versions. The requests about transactions came with 3.0.
+/// Every broker from 2.8 to 4.x supports this version. The requests about transactions exist only since 3.0.
 const OFFSET_FETCH: i16 = 7;
 
 /// How many transactions one request describes.

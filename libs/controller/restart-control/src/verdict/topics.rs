@@ -1,4 +1,4 @@
-//! What was seen of one topic: whether it is written, and whether its transactions end.
+//! Watches one topic: whether it is written to, and whether its transactions end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,21 +29,22 @@ const PARTITION_AWAITED_FOR: Duration = Duration::from_secs(10);
 /// How often the coordinators are asked about a transaction that stays open.
 const EXAMINED_EVERY: Duration = Duration::from_secs(60);
 
-/// Whether something holds clients up after the last restart, from the best to the worst.
+/// Whether a partition holds clients up after the last restart. The states are ordered from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DelayState {
-    /// It does not.
+    /// Clients are not held up.
     Harmless,
-    /// The brokers don't say.
+    /// It is unknown, because the brokers don't report it.
     Unseen,
-    /// It is too early to say.
+    /// It is too early to tell.
     Awaited,
-    /// It has done so for this long.
+    /// Clients have been held up for this long.
     Stopped(Duration),
 }
 
 impl DelayState {
-    /// The state of an offset that should have moved `since` then, and had not when it was last seen.
+    /// The state of an offset that has been expected to move since `since`, and had not moved when it was last polled,
+    /// at `seen_at`.
     fn of_standstill(since: Instant, seen_at: Instant, now: Instant) -> Self {
         match seen_at.saturating_duration_since(since) {
             still if still >= PATIENCE => Self::Stopped(still),
@@ -57,9 +58,9 @@ impl DelayState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PartitionOffsets {
     pub(super) high_watermark: i64,
-    /// It is read after the other, so it is lower only if a transaction is open.
+    /// The last stable offset. It is read after the high watermark, so it is lower only if a transaction is open.
     pub(super) last_stable: i64,
-    /// The mode of that leader.
+    /// Whether the leader runs in KRaft mode.
     pub(super) is_in_kraft_mode: bool,
 }
 
@@ -68,9 +69,9 @@ pub(super) struct PartitionOffsets {
 pub(super) enum TransactionStatus {
     /// Its producer has not ended it yet.
     Ongoing,
-    /// None of them has it as ongoing, so only a marker is missing.
+    /// No coordinator has it as ongoing, so the partition only lacks the marker that ends it.
     Abandoned,
-    /// Not all could be asked. Kafka 2.8 lacks the request.
+    /// Not all coordinators could be asked, for example because Kafka 2.8 lacks the request.
     Unknown,
 }
 
@@ -89,10 +90,11 @@ struct OpenTransaction {
 struct PartitionWatch {
     offsets: PartitionOffsets,
     writes: OffsetMoves,
-    /// The mode of the leader that has shown its last write.
+    /// Whether the leader that reported the last write ran in KRaft mode.
     is_written_in_kraft_mode: bool,
     /// The moves of the last stable offset.
     releases: OffsetMoves,
+    /// The transaction that holds the last stable offset back, if there is one.
     held: Option<OpenTransaction>,
     /// Whether a transaction has ended by itself after a long time, as those of Flink do at each checkpoint.
     has_long_transactions: bool,
@@ -114,9 +116,11 @@ impl PartitionWatch {
         let before = std::mem::replace(&mut self.offsets, offsets);
         let is_released = offsets.last_stable != before.last_stable;
         if let Some(OpenTransaction { since, .. }) = self.held.take_if(|_| is_released) {
-            // A restart explains a long one only if it has begun before that was long.
-            self.has_long_transactions |=
-                self.writes.seen_at - since > PAUSE_MAX && !restarts.is_any_between(since, since + PAUSE_MAX);
+            // A long transaction is normal for this partition, unless a restart at its beginning explains the delay.
+            let was_long = self.writes.seen_at - since > PAUSE_MAX;
+            if was_long && !restarts.is_any_between(since, since + PAUSE_MAX) {
+                self.has_long_transactions = true;
+            }
         }
         let new = OpenTransaction { since: now, begun_after: self.writes.seen_at, examined: None };
         let is_held = offsets.last_stable < offsets.high_watermark;
@@ -129,7 +133,8 @@ impl PartitionWatch {
         }
     }
 
-    /// A transaction that was open at the first poll may have hung for weeks.
+    /// Whether transactions were seen to end here. One move of the last stable offset is not enough evidence. Without
+    /// any, a transaction that was open at the first poll may have hung for weeks.
     fn has_ended_transactions(&self) -> bool {
         self.releases.count >= 2
     }
@@ -143,9 +148,10 @@ impl PartitionWatch {
         let Some(OpenTransaction { since, begun_after, examined }) = self.held else { return DelayState::Harmless };
         let state = DelayState::of_standstill(since.max(end), self.writes.seen_at, now);
         let age = self.writes.seen_at - since;
-        // A single move may be the one up to a transaction that hangs.
+        // Two moves are required, because a single one may only have taken the offset up to a transaction that hangs.
         let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
-        // A busy partition always has a transaction open, so those that begin later don't hold the verdict up.
+        // A busy partition always has an open transaction. So a young one does not delay the verdict if others have
+        // ended since the restart, or if it began long after the restart.
         let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || begun_after > end + 2 * PAUSE_MAX);
         let is_expected_to_end = self.has_ended_transactions() && !self.has_long_transactions || age >= TRANSACTION_MAX;
         match (state, examined.map(|(_, status)| status)) {
@@ -171,15 +177,15 @@ pub(super) struct TopicWatch {
 pub(super) struct TopicUsage {
     pub(super) is_written_in_kraft_mode: bool,
     pub(super) is_written_on_zookeeper: bool,
-    /// Those that were written earlier, and not since.
+    /// The partitions that were written before the last restart, but not since.
     pub(super) silent: Vec<PartitionId>,
-    /// Whether one of these may be written any moment.
+    /// Whether one of the silent partitions was busy, and may be written again at any moment.
     pub(super) is_awaited: bool,
-    /// Whether it was ever written, even before the watch began.
+    /// Whether the topic was ever written, even before the watch began.
     pub(super) has_offsets: bool,
 }
 
-/// The worst state among some partitions, and those that are in such a state.
+/// The worst state among some partitions, and the partitions that are in that state.
 pub(super) type JudgedPartitions = (DelayState, Vec<PartitionId>);
 
 fn find_worst(states: impl Iterator<Item = (PartitionId, DelayState)>) -> JudgedPartitions {
@@ -190,7 +196,7 @@ fn find_worst(states: impl Iterator<Item = (PartitionId, DelayState)>) -> Judged
 }
 
 impl TopicWatch {
-    /// Takes the partitions that one poll has seen.
+    /// Records the offsets that one poll has seen.
     pub(super) fn note(&mut self, seen: &[(PartitionId, PartitionOffsets)], now: Instant, restarts: &RestartPeriods) {
         for (number, offsets) in seen {
             let partition = self.partitions.entry(*number).or_insert_with(|| PartitionWatch::new(*offsets, now));
@@ -211,7 +217,9 @@ impl TopicWatch {
     pub(super) fn judge_writes(&self, restarts: &RestartPeriods, now: Instant) -> TopicUsage {
         let mut usage = TopicUsage::default();
         for (number, partition) in &self.partitions {
-            usage.has_offsets |= partition.offsets.high_watermark > 0;
+            if partition.offsets.high_watermark > 0 {
+                usage.has_offsets = true;
+            }
             match partition.writes.judge(restarts, now) {
                 OffsetUsage::Idle => {}
                 OffsetUsage::InUse if partition.is_written_in_kraft_mode => usage.is_written_in_kraft_mode = true,
@@ -224,7 +232,10 @@ impl TopicWatch {
             }
         }
         if usage.is_written_in_kraft_mode || usage.is_written_on_zookeeper {
-            usage.is_awaited &= restarts.last().is_some_and(|restart| now < restart.end + PARTITION_AWAITED_FOR);
+            let is_recent = restarts.last().is_some_and(|restart| now < restart.end + PARTITION_AWAITED_FOR);
+            if !is_recent {
+                usage.is_awaited = false;
+            }
         }
         usage
     }
@@ -256,7 +267,8 @@ impl TopicWatch {
         })
     }
 
-    /// Takes the partitions that are in a long transaction according to its coordinator, and the status of all `others`.
+    /// Records what the coordinators say of this topic's long transactions. Those in the partitions of `ongoing` are
+    /// ongoing, and all others get the status `others`.
     pub(super) fn note_transactions(
         &mut self,
         ongoing: Option<&BTreeSet<PartitionId>>,
@@ -267,7 +279,9 @@ impl TopicWatch {
             self.partitions.iter_mut().filter(|(_, partition)| partition.held_for() >= Some(PATIENCE))
         {
             let is_ongoing = ongoing.is_some_and(|ongoing| ongoing.contains(number));
-            partition.has_long_transactions |= is_ongoing;
+            if is_ongoing {
+                partition.has_long_transactions = true;
+            }
             let status = if is_ongoing { TransactionStatus::Ongoing } else { others };
             partition.held = partition.held.map(|held| OpenTransaction { examined: Some((now, status)), ..held });
         }

@@ -16,21 +16,22 @@ use super::moves::OffsetUsage;
 use super::topics::{DelayState, PartitionOffsets, TopicWatch, UNSEEN_AFTER};
 use crate::periods::RestartPeriods;
 
-/// No broker is restarted until the polls span this time, or up to `BASELINE_MAX` while it is not known whether an open
-/// transaction is an ordinary one.
+/// No broker is restarted until the clients have been watched for `BASELINE_MIN`. While it is not known whether an open
+/// transaction is an ordinary one, the wait is extended up to `BASELINE_MAX`.
 const BASELINE_MIN: Duration = Duration::from_secs(5);
 const BASELINE_MAX: Duration = Duration::from_secs(60);
 
 /// How many polls must have followed the first, however slow they are. It takes two to see that transactions end.
 const LATER_POLLS_MIN: u32 = 2;
 
-/// Groups that have vanished are remembered while there are fewer groups than this, because any client can make up names.
+/// Groups that have vanished are remembered only while there are fewer groups than this, because any client can make up
+/// names.
 const REMEMBERED_GROUPS_MAX: usize = 20_000;
 
 /// How long a coordinator may take to load.
 const LOADED_WITHIN: Duration = Duration::from_secs(600);
 
-/// The writes to these mean nothing to an operator, and show as those of groups and transactions.
+/// Writes to these topics are not reported, because they already show up as the activity of groups and transactions.
 const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// How many things a sentence names.
@@ -76,7 +77,7 @@ pub(super) struct ClientWatch {
 }
 
 impl ClientWatch {
-    /// Takes a poll that began `now`. Only the topics that are still `watched` are kept.
+    /// Records a poll that began `now`, and forgets the topics for which `is_watched` is false.
     pub(super) fn note(
         &mut self,
         seen: ClusterActivity,
@@ -84,7 +85,9 @@ impl ClientWatch {
         now: Instant,
         restarts: &RestartPeriods,
     ) {
-        self.later_polls = self.later_polls.saturating_add(self.began.is_some().into());
+        if self.began.is_some() {
+            self.later_polls = self.later_polls.saturating_add(1);
+        }
         if self.began.is_none() && !seen.topics.is_empty() {
             self.began = Some(now);
         }
@@ -121,7 +124,8 @@ impl ClientWatch {
         self.groups.iter().filter(|(_, group)| group.commits.count > 0).map(|(name, _)| name.clone()).collect()
     }
 
-    /// Whether it is too early for a restart. If no broker shows its offsets, waiting would not help.
+    /// Whether the baseline is still being measured, so that it is too early for a restart. False if no broker reports
+    /// any offsets, because waiting would not help then.
     pub(super) fn is_learning(&self) -> bool {
         let Some(last) = self.polled_at else { return true };
         let Some(first) = self.began else { return false };
@@ -129,8 +133,8 @@ impl ClientWatch {
         if span < BASELINE_MIN || self.later_polls < LATER_POLLS_MIN {
             return true;
         }
-        let mut of_clients = self.topics.iter().filter(|(name, _)| !INTERNAL_TOPICS.contains(&&***name));
-        span < BASELINE_MAX && of_clients.any(|(_, topic)| topic.is_undecided())
+        let mut client_topics = self.topics.iter().filter(|(name, _)| !INTERNAL_TOPICS.contains(&&***name));
+        span < BASELINE_MAX && client_topics.any(|(_, topic)| topic.is_undecided())
     }
 
     pub(super) fn judge(
@@ -161,7 +165,7 @@ impl ClientWatch {
             && let Some(id) = roll.latest.filter(|id| self.silent.contains(id))
             && restarts.last_end().is_some_and(|end| now - end < UNSEEN_AFTER)
         {
-            // A new pod's name is not known in DNS at once.
+            // Wait for the restarted broker to answer, because the name of a new pod takes a while to appear in DNS.
             verdict.awaited.push(AwaitedEvidence::BrokerAnswer(id));
         } else if roll.latest.is_some() {
             verdict.awaited.extend(awaited_usage);
@@ -189,7 +193,8 @@ impl ClientWatch {
         verdict
     }
 
-    /// Also returns the topics and groups that may be used any moment.
+    /// Sorts the topics and groups by how they were used since the last restart. Also returns those that were busy
+    /// before it, and may be used again at any moment.
     fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, Option<AwaitedEvidence>) {
         let began = self.began.unwrap_or(now);
         let since = match restarts.last() {
@@ -249,7 +254,8 @@ impl ClientWatch {
         (coverage, Some(AwaitedEvidence::Usage { topics: awaited_topics, groups: awaited_groups }))
     }
 
-    /// Adds the transactions that hang or may do so, and returns the topics of which the brokers don't say that.
+    /// Adds to the verdict the transactions that hang, or may hang. Returns the topics for which the brokers don't
+    /// report that.
     fn judge_transactions(
         &self,
         verdict: &mut ClientVerdict,

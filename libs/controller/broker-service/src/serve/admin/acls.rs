@@ -71,7 +71,8 @@ impl AdminService {
         Ok(DeleteAclsResponse::default().with_filter_results(results.collect()))
     }
 
-    /// Without one of Kafka's authorizers, entries in the log would have no effect: a permission would seem revoked, but remain.
+    /// Fails unless one of Kafka's own authorizers is configured. Otherwise ACLs in the log would have no effect, and a
+    /// permission would seem revoked although it still applies.
     pub(super) fn require_authorizer(&self) -> Result<(), KafkaError> {
         let are_applied = self.options.authorizer.is_some() && !self.options.named_users.has_foreign_authorizer;
         if are_applied { Ok(()) } else { Err(KafkaError::SecurityDisabled) }

@@ -80,11 +80,11 @@ impl AdminService {
         caller: &RequestCaller,
         request: &DescribeConfigsRequest,
         version: i16,
-        own: NodeId,
+        controller_id: NodeId,
     ) -> DescribeConfigsResponse {
         let image = self.log.image();
         let results = request.resources.iter().map(|resource| {
-            let described = self.describe_resource(caller, &image, resource, own);
+            let described = self.describe_resource(caller, &image, resource, controller_id);
             let (code, message) = code_and_message(&described);
             let resource_type = ConfigResourceType::from_code(resource.resource_type);
             let wanted = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
@@ -110,7 +110,7 @@ impl AdminService {
         caller: &RequestCaller,
         image: &MetadataImage,
         asked: &DescribeConfigsResource,
-        own: NodeId,
+        controller_id: NodeId,
     ) -> Result<Vec<DescribedConfig>, ApiError> {
         let invalid = |why: String| Err(ApiError::new(KafkaError::InvalidRequest, why));
         let name = asked.resource_name.as_str();
@@ -124,7 +124,7 @@ impl AdminService {
                     let why = format!("there is no topic {name}");
                     return Err(ApiError::new(KafkaError::UnknownTopicOrPartition, why));
                 }
-                Ok(of_topic(image, name, own, &self.options.topics.configs))
+                Ok(of_topic(image, name, controller_id, &self.options.topics.configs))
             }
             ConfigResourceType::Broker | ConfigResourceType::Unknown(BROKER_LOGGER_RESOURCE) => {
                 if !self.authorize(caller, AclAction::on_cluster(Operation::DescribeConfigs)) {
@@ -134,12 +134,14 @@ impl AdminService {
                 let asks_for_loggers = asked.resource_type == BROKER_LOGGER_RESOURCE;
                 match name.parse() {
                     // We have none of Kafka's loggers.
-                    Ok(id) if NodeId(id) == own && asks_for_loggers => Ok(Vec::new()),
+                    Ok(id) if NodeId(id) == controller_id && asks_for_loggers => Ok(Vec::new()),
                     _ if name.is_empty() && !asks_for_loggers => {
                         Ok(dynamic_broker_configs(image, None, ConfigSource::AllBrokers))
                     }
-                    Ok(id) if NodeId(id) == own => Ok(of_controller(image, own, &self.options.topics.configs)),
-                    Ok(id) => invalid(format!("this is node {own}: ask node {id} for its configs")),
+                    Ok(id) if NodeId(id) == controller_id => {
+                        Ok(of_controller(image, controller_id, &self.options.topics.configs))
+                    }
+                    Ok(id) => invalid(format!("this is node {controller_id}: ask node {id} for its configs")),
                     Err(_) => invalid(format!("{name:?} is not the id of a node")),
                 }
             }
@@ -148,10 +150,15 @@ impl AdminService {
     }
 }
 
-/// All configs of a topic: its own, and those that it inherits.
-fn of_topic(image: &MetadataImage, name: &str, own: NodeId, file: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
-    let topics = image.config(&ConfigResource { resource_type: ConfigResourceType::Topic, name: name.into() });
-    let all = InheritedConfigs::of(image, Some(own), file).with_own(topics);
+/// All configs of a topic: its own, and those that it inherits. `file` has the defaults in the controller's file.
+fn of_topic(
+    image: &MetadataImage,
+    name: &str,
+    controller_id: NodeId,
+    file: &BTreeMap<String, String>,
+) -> Vec<DescribedConfig> {
+    let overrides = image.config(&ConfigResource { resource_type: ConfigResourceType::Topic, name: name.into() });
+    let all = InheritedConfigs::of(image, Some(controller_id), file).with_own(overrides);
     let shown = all.map(|(def, value, source)| DescribedConfig {
         name: def.name.to_owned(),
         value: value.map(|value| value.into_owned()),
@@ -167,13 +174,17 @@ fn dynamic_broker_configs(image: &MetadataImage, id: Option<NodeId>, source: Con
 }
 
 /// The configs that are set for this controller, the most specific source first, each once.
-fn of_controller(image: &MetadataImage, own: NodeId, file: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
+fn of_controller(
+    image: &MetadataImage,
+    controller_id: NodeId,
+    file: &BTreeMap<String, String>,
+) -> Vec<DescribedConfig> {
     let file = file.iter().map(|(name, value)| DescribedConfig {
         name: name.clone(),
         value: Some(value.clone()),
         source: ConfigSource::File,
     });
-    let mut all = dynamic_broker_configs(image, Some(own), ConfigSource::Controller);
+    let mut all = dynamic_broker_configs(image, Some(controller_id), ConfigSource::Controller);
     all.extend(dynamic_broker_configs(image, None, ConfigSource::AllBrokers));
     all.extend(file);
     let mut seen = std::collections::BTreeSet::new();

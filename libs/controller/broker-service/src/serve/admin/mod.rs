@@ -52,7 +52,8 @@ const DELIVERED_WITHIN: Duration = Duration::from_secs(1);
 pub struct AdminOptions {
     /// Authorization by the access control entries in the log: `authorizer.class.name`. `None` allows everything.
     pub authorizer: Option<AclAuthorizer>,
-    /// The users that are served if the brokers have an authorizer or a principal builder that is not Kafka's. It takes precedence over `authorizer`.
+    /// The users that are served if the brokers have an authorizer or a principal builder that is not Kafka's. This
+    /// takes precedence over `authorizer`.
     pub named_users: NamedUsers,
     /// The settings for delegation tokens; `None` disables them.
     pub tokens: Option<TokenSettings>,
@@ -65,15 +66,15 @@ pub struct AdminOptions {
     /// How often the preferred leader is restored where it could lead but does not
     /// (`leader.imbalance.check.interval.seconds`); `None` for never (`auto.leader.rebalance.enable`).
     pub leader_balance_every: Option<Duration>,
-    /// During the migration, how many percent of its partitions a broker must have lost before they are restored:
-    /// `leader.imbalance.per.broker.percentage`.
+    /// During the migration, a broker gets its preferred partitions back only if it has lost more than this percentage
+    /// of them: `leader.imbalance.per.broker.percentage`.
     pub leader_imbalance_percent: i32,
     /// For how long a client can accumulate unused quota (`controller_mutation_rate`) and spend it at once:
     /// `controller.quota.window.num` times `controller.quota.window.size.seconds`.
     pub mutation_burst: Duration,
     /// When a replica that is not in sync may lead.
     pub unclean_elections: UncleanElections,
-    /// The limits for single addresses in the brokers' files. A host that they keep out can't be a client here either.
+    /// The per-address connection limits in the brokers' files. A host that they ban can't be a client here either.
     pub brokers_address_limits: AddressLimits,
 }
 
@@ -139,7 +140,7 @@ impl AdminService {
         is_allowed
     }
 
-    /// As [`Self::authorize`], for a question whose answer does not refuse a request.
+    /// Like [`Self::authorize`], but logs nothing. Use it where a denial does not make the request fail.
     pub(super) fn allows(&self, caller: &RequestCaller, action: &AclAction<'_>) -> bool {
         if let Some(allows) = self.options.named_users.allows(&caller.principal, action) {
             return allows;
@@ -172,7 +173,8 @@ impl AdminService {
         Ok(self.write(class, i32::MAX, validate_only, decide).await?.answer)
     }
 
-    /// The same for topics and partitions, for a client that specifies a timeout.
+    /// Decides on a change of topics or partitions, within the client's timeout, and writes it unless the request is
+    /// only validated. Then waits briefly until brokers in ZooKeeper mode have the change.
     async fn write_within<A>(
         &self,
         timeout_ms: i32,
@@ -183,8 +185,10 @@ impl AdminService {
         Ok(self.answer_after_delivery(written).await)
     }
 
-    /// In ZooKeeper mode the controller answers once it has the change in its own metadata cache, which the other brokers
-    /// get at the same moment (`DelayedCreatePartitions`). So clients are used to finding a new topic at once.
+    /// Returns the answer once brokers in ZooKeeper mode have the change, or after [`DELIVERED_WITHIN`].
+    ///
+    /// Clients are used to finding a new topic at once, because ZooKeeper's controller answers only when the change is
+    /// in its own metadata cache, and the other brokers get it at the same moment (`DelayedCreatePartitions`).
     async fn answer_after_delivery<A>(&self, written: CommittedWrite<A>) -> A {
         if written.records > 0 {
             self.deliveries.wait_until_delivered(written.end.end_offset, DELIVERED_WITHIN).await;
@@ -220,6 +224,7 @@ impl AdminService {
             .map(|update| features::FeatureUpdate {
                 name: update.feature.to_string(),
                 level: update.max_version_level,
+                // Version 0 has only a flag. Later, 1 is an upgrade, 2 a safe downgrade, and 3 an unsafe one.
                 direction: match (version, update.upgrade_type) {
                     (0, _) if update.allow_downgrade => Some(UpgradeType::Down),
                     (0, _) | (_, 1) => Some(UpgradeType::Up),

@@ -1,4 +1,4 @@
-//! What clients have left of their quotas for creating and deleting partitions.
+//! Tracks how much of its quota for creating and deleting partitions each client has left, in token buckets.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use kafka_wire::server::RequestCaller;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};
 
-/// Full buckets are removed once there are this many, because they need not be kept.
+/// Once there are this many buckets, the full ones are removed, because a new bucket starts out full anyway.
 const BUCKETS_BEFORE_TIDYING: usize = 1000;
 
 /// The buckets of all clients, kept while this controller runs.
@@ -17,6 +17,7 @@ pub(super) struct MutationBuckets {
     /// The time in which a bucket fills up: `controller.quota.window.num` times `controller.quota.window.size.seconds`.
     burst: Duration,
     since: Instant,
+    /// Each bucket, with the rate at which it was last filled.
     buckets: Mutex<BTreeMap<QuotaSharers, (f64, MutationBucket)>>,
 }
 
@@ -25,8 +26,8 @@ impl MutationBuckets {
         Self { burst, since: Instant::now(), buckets: Mutex::default() }
     }
 
-    /// The quota for one request. Clients that know the error are refused if they exceed it; all others are served, but
-    /// asked to wait.
+    /// The quota for one request. `knows_error` says whether the request's version knows THROTTLING_QUOTA_EXCEEDED.
+    /// Such a client is refused if it exceeds its quota; an older one is served, but asked to wait.
     pub(super) fn request(&self, image: &MetadataImage, caller: &RequestCaller, knows_error: bool) -> RequestQuota<'_> {
         let quota = mutation_rate(image, &caller.principal.name, &caller.client_id);
         RequestQuota { buckets: self, quota, knows_error, taken: Mutex::default() }

@@ -62,7 +62,7 @@ impl AdminService {
         &self,
         request: &ListPartitionReassignmentsRequest,
     ) -> Result<ListPartitionReassignmentsResponse, KafkaError> {
-        // An empty list tells a script that a broker can be retired.
+        // Never answer from an outdated image, because an empty list tells a script that a broker can be retired.
         self.writer.confirm_leadership(self.writer.check_leads().await?).await?;
         let image = self.log.image();
         let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
@@ -78,14 +78,14 @@ impl AdminService {
             let ongoing = image
                 .topics()
                 .partitions(topic_id)
-                .filter(|(partition, now)| now.is_being_reassigned() && is_wanted(*partition));
+                .filter(|(partition, registration)| registration.is_being_reassigned() && is_wanted(*partition));
             let partitions: Vec<_> = ongoing
-                .map(|(partition, now)| {
+                .map(|(partition, registration)| {
                     OngoingPartitionReassignment::default()
                         .with_partition_index(partition.0)
-                        .with_replicas(brokers(&now.replicas))
-                        .with_adding_replicas(brokers(&now.adding_replicas))
-                        .with_removing_replicas(brokers(&now.removing_replicas))
+                        .with_replicas(brokers(&registration.replicas))
+                        .with_adding_replicas(brokers(&registration.adding_replicas))
+                        .with_removing_replicas(brokers(&registration.removing_replicas))
                 })
                 .collect();
             if !partitions.is_empty() {
@@ -112,7 +112,7 @@ impl AdminService {
             partitions.map(|(topic, partition)| (topic, PartitionId(partition))).collect()
         });
         let decide = |fitness: &ClusterFitness<'_>| Ok(elect_leaders(fitness, wanted, named.as_deref()));
-        // Partitions may be unavailable, so this must not wait at the gate.
+        // Partitions may be unavailable, so an election must not wait for ZooKeeper to catch up, as other changes do.
         let outcomes =
             self.answer_after_delivery(self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?).await;
         let mut results: Vec<ReplicaElectionResult> = Vec::new();

@@ -62,10 +62,10 @@ impl AdminService {
         let decide = |fitness: &ClusterFitness<'_>| {
             tokens::create(fitness.image, self.options.tokens.as_ref(), now, &token_id, &wanted)
         };
-        let made = self.write_settings(false, decide).await?;
+        let created = self.write_settings(false, decide).await?;
 
         let response = match version {
-            // The token has been created by now. If the response can't be sent, no client knows its secret.
+            // Responses before version 3 can't hold the requester. Setting it would fail after the token was created.
             ..3 => CreateDelegationTokenResponse::default(),
             _ => CreateDelegationTokenResponse::default()
                 .with_token_requester_principal_type(text(&wanted.requester.kind))
@@ -74,11 +74,11 @@ impl AdminService {
         Ok(response
             .with_principal_type(text(&wanted.owner.kind))
             .with_principal_name(text(&wanted.owner.name))
-            .with_issue_timestamp_ms(made.token.issue_timestamp.0)
-            .with_expiry_timestamp_ms(made.token.expiration_timestamp.0)
-            .with_max_timestamp_ms(made.token.max_timestamp.0)
-            .with_token_id(text(&made.token_id))
-            .with_hmac(Bytes::from(made.hmac)))
+            .with_issue_timestamp_ms(created.token.issue_timestamp.0)
+            .with_expiry_timestamp_ms(created.token.expiration_timestamp.0)
+            .with_max_timestamp_ms(created.token.max_timestamp.0)
+            .with_token_id(text(&created.token_id))
+            .with_hmac(Bytes::from(created.hmac)))
     }
 
     pub(in crate::serve) async fn renew_token(
@@ -114,8 +114,8 @@ impl AdminService {
 
 /// A client that authenticated with a token, or not at all, can't create tokens (`allowTokenRequests`).
 fn check_token_request_allowed(caller: &RequestCaller) -> Result<(), KafkaError> {
-    let may = !caller.token_authenticated && caller.principal != KafkaPrincipal::anonymous();
-    if may { Ok(()) } else { Err(KafkaError::DelegationTokenRequestNotAllowed) }
+    let is_allowed = !caller.token_authenticated && caller.principal != KafkaPrincipal::anonymous();
+    if is_allowed { Ok(()) } else { Err(KafkaError::DelegationTokenRequestNotAllowed) }
 }
 
 /// `None` if it is negative.

@@ -28,7 +28,8 @@ use metadata_core::image::MetadataImage;
 use super::mutations::RequestQuota;
 use super::{AdminService, DELIVERED_WITHIN, code_and_message, generate_id, topic_denied};
 
-/// How long a deletion waits for a takeover to be proved, which usually takes a few seconds. Clients wait 30 seconds for a response.
+/// How long a deletion waits for the proof at the end of the takeover, which usually takes a few seconds. It must be
+/// less than the 30 seconds that clients wait for a response.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl AdminService {
@@ -45,10 +46,11 @@ impl AdminService {
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
 
-        let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
+        let knows_throttling_error = version >= 6;
+        let quota = self.mutations.request(&self.log.image(), caller, knows_throttling_error);
         let deleted = self.migration.deleted_topics();
         let names = wanted.iter().map(|topic| &*topic.name).collect::<Vec<_>>();
-        // A name that is still taken afterwards is refused below.
+        // Give brokers a moment to delete earlier topics with these names. A name that stays taken is refused below.
         _ = tokio::time::timeout(DELIVERED_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
 
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
@@ -118,7 +120,8 @@ impl AdminService {
             });
         }
 
-        let quota = self.mutations.request(&self.log.image(), caller, version >= 3);
+        let knows_throttling_error = version >= 3;
+        let quota = self.mutations.request(&self.log.image(), caller, knows_throttling_error);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             create_partitions::create_partitions(fitness, &wanted, charge)
         };
@@ -150,7 +153,8 @@ impl AdminService {
             self.writer.wait_until_deletions_allowed(DELETION_WAIT_MAX).await?;
         }
 
-        let quota = self.mutations.request(&image, caller, version >= 5);
+        let knows_throttling_error = version >= 5;
+        let quota = self.mutations.request(&image, caller, knows_throttling_error);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             delete_topics::delete_topics(fitness.image, &ids, charge)
         };
@@ -298,7 +302,7 @@ impl TopicsToDelete {
     }
 }
 
-/// What is listed once, and what is listed more often.
+/// Sorts items into those that were added once, and those that were added more often.
 struct DistinctAndRepeated<T> {
     once: BTreeSet<T>,
     twice: BTreeSet<T>,

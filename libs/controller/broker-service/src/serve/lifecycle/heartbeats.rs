@@ -6,7 +6,8 @@ use std::time::Duration;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use tokio::time::Instant;
 
-/// Each broker's last heartbeat with its epoch, because a new leader may hear one before it first checks the sessions.
+/// The time of each broker's last heartbeat, with the leader epoch in which it arrived. The epoch is needed to drop
+/// only the entries of earlier epochs, because a new leader may get a heartbeat before it first checks the sessions.
 #[derive(Debug, Default)]
 pub(super) struct HeartbeatTracker(BTreeMap<NodeId, (KRaftLeaderEpoch, Instant)>);
 
@@ -15,8 +16,8 @@ impl HeartbeatTracker {
         self.0.insert(id, (epoch, now));
     }
 
-    /// Removes and returns the brokers that the leader of `epoch` has not heard for `session`. For those of the `expected`
-    /// that it has never heard, the session begins now.
+    /// Removes and returns the brokers that have sent no heartbeat to the leader of `epoch` for `session`. For an
+    /// `expected` broker that has not sent any yet, the session begins now.
     pub(super) fn take_expired(
         &mut self,
         epoch: KRaftLeaderEpoch,
@@ -24,11 +25,14 @@ impl HeartbeatTracker {
         session: Duration,
         now: Instant,
     ) -> Vec<NodeId> {
-        self.0.retain(|_, (of, _)| *of >= epoch);
+        self.0.retain(|_, (recorded_epoch, _)| *recorded_epoch >= epoch);
         for id in expected {
             self.0.entry(id).or_insert((epoch, now));
         }
-        self.0.extract_if(.., |_, (_, at)| now.duration_since(*at) >= session).map(|(id, _)| id).collect()
+        self.0
+            .extract_if(.., |_, (_, last_heartbeat)| now.duration_since(*last_heartbeat) >= session)
+            .map(|(id, _)| id)
+            .collect()
     }
 }
 

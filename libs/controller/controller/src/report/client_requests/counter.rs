@@ -1,4 +1,4 @@
-//! Keeps the [`ClientRequestCounts`] in a file, so that a restart of the controller does not hide a failure of the night.
+//! Keeps the [`ClientRequestCounts`] in a file, so that a restart of the controller does not hide earlier refusals.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const FILE: &str = "client-requests.json";
 /// The least time between two writes, so that a flood of refusals does not keep the log's disk busy.
 const SAVE_PAUSE: Duration = Duration::from_secs(3);
 
-/// Counts what the service for brokers reports.
+/// Counts the requests that the broker service has refused, and those that Kafka 4 would refuse.
 pub(crate) struct ClientRequestCounter {
     path: PathBuf,
     target: TargetRelease,
@@ -33,8 +33,8 @@ pub(crate) struct ClientRequestCounter {
 }
 
 impl ClientRequestCounter {
-    /// Goes on from the file in `folder`, or begins now. The folder of the Raft log suits, because a rollback and a hand-over
-    /// take it out of the way.
+    /// Loads the counts from the file in `folder`, or starts from zero. The Raft log's folder is a good place for the
+    /// file, because a rollback and a hand-over set that folder aside.
     pub(crate) fn load(folder: &Path, target: TargetRelease) -> Self {
         let path = folder.join(FILE);
         let saved = match read_counts(&path) {

@@ -1,7 +1,7 @@
 //! The requests that our controllers allow, as Kafka 3.9 does, and that Kafka 4 refuses. (Tried with 4.4.0.)
 //!
-//! The configs that Kafka 4 has dropped count only for topics. It accepts any unknown name for a broker, and the deletion of
-//! any name.
+//! A config that Kafka 4 has dropped counts only when it is set for a topic, because Kafka 4 accepts unknown names for
+//! a broker, and the deletion of any name.
 
 use std::collections::BTreeSet;
 
@@ -19,10 +19,12 @@ const MIN_ISR: &str = "min.insync.replicas";
 /// `AlterConfigOp.OpType.DELETE`
 const DELETE: i8 = 1;
 
-/// Why Kafka 4 would refuse what this response has allowed: the names of configs, `host` of an ACL, or a version such as `v1`.
+/// Why Kafka 4 would refuse a request that we have answered with `response`. Each reason is the name of a config,
+/// `host` for the host of an ACL, or an API version such as `v1`.
 pub(super) fn find_reasons_to_refuse(request: &Request, version: i16, response: &Response) -> BTreeSet<String> {
     let mut reasons = BTreeSet::new();
-    // Even if the response has an error: a client may well expect TOPIC_ALREADY_EXISTS, but not a closed connection.
+    // An old version counts even if our response is an error. Kafka 4 would close the connection instead, and a client
+    // that expects TOPIC_ALREADY_EXISTS does not expect that.
     if OLDEST_VERSIONS.iter().any(|(name, oldest)| *name == request.name() && version < *oldest) {
         reasons.insert(format!("v{version}"));
     }
@@ -50,7 +52,7 @@ pub(super) fn find_reasons_to_refuse(request: &Request, version: i16, response: 
             }
         }
         (Request::CreateAcls(request), Response::CreateAcls(response)) => {
-            // Kafka 4.4 takes such a host for a range of addresses, which needs a newer metadata version than ours.
+            // Kafka 4.4 reads a host with a slash as an address range, which needs a newer metadata version than ours.
             let mut creations = request.creations.iter().zip(&response.results);
             if creations.any(|(acl, result)| result.error_code == 0 && acl.host.contains('/')) {
                 reasons.insert("host".to_owned());

@@ -12,7 +12,7 @@ use metadata_core::foreign_text::{PrintableText, excerpt};
 
 pub(crate) use self::counter::ClientRequestCounter;
 
-/// How many kinds are counted by name. Any client can make up more.
+/// How many kinds of refusals are counted by name. There is a limit because any client can make up new kinds.
 const KINDS_MAX: usize = 100;
 
 /// The kind under which all further ones are counted.

@@ -27,7 +27,7 @@ const RETRIED_AFTER_REFUSAL: Duration = Duration::from_secs(300);
 /// The most groups that are watched at one broker. Each takes a request.
 const GROUPS_MAX: usize = 100;
 
-/// A broker logs every denial, so the same is not asked again for this long.
+/// A broker logs every denial, so a topic or a group that was denied is not requested again for this long.
 const DENIED_FOR: Duration = Duration::from_secs(3600);
 
 /// The topics and groups that the controllers' user may not describe.
@@ -64,7 +64,7 @@ impl DeniedNames {
 pub(super) struct BrokerActivity {
     high_watermarks: ListedOffsets,
     last_stable: ListedOffsets,
-    /// `None` if it has not listed them.
+    /// `None` if the broker has not listed its groups.
     groups: Option<BTreeMap<String, GroupActivity>>,
     denied_groups: Vec<String>,
     is_loading: bool,
@@ -80,7 +80,7 @@ impl BrokerActivity {
         denied: &DeniedNames,
         active_groups: &BTreeSet<String>,
     ) -> Result<(), ChannelError> {
-        // One whose members have died must stay in the sample.
+        // Groups that were seen to commit come first, so that one whose members have died stays in the sample.
         listed.sort_by_key(|group| (!active_groups.contains(&group.name), !group.has_members));
         let mut groups = BTreeMap::new();
         let mut asked = 0;
@@ -109,7 +109,9 @@ impl BrokerActivity {
         }
         denied.topics.extend(self.high_watermarks.denied);
         denied.groups.extend(self.denied_groups);
-        seen.has_all_groups &= self.groups.is_some();
+        if self.groups.is_none() {
+            seen.has_all_groups = false;
+        }
         let groups = self.groups.unwrap_or_default();
         let beyond = format!("the groups beyond {GROUPS_MAX} for each broker");
         if groups.len() > GROUPS_MAX && !seen.unseen.contains(&beyond) {
@@ -122,7 +124,7 @@ impl BrokerActivity {
     }
 }
 
-/// One run of one broker.
+/// The connection to one run of one broker, and its recent failures.
 pub(super) struct BrokerLine {
     pub(super) run: BrokerRun,
     is_in_kraft_mode: bool,
@@ -131,7 +133,8 @@ pub(super) struct BrokerLine {
     /// It is taken out for each use, and put back only after an answer.
     connection: Option<BrokerConnection>,
     was_loading: bool,
-    /// The last failure, if there was no answer since; and whether it was not the first.
+    /// The last failure, unless the broker has answered since: the error, its time, and whether it is lasting, which
+    /// means that it was a refusal or followed another failure.
     failure: Option<(ChannelError, Instant, bool)>,
 }
 
@@ -153,12 +156,15 @@ impl BrokerLine {
         }
     }
 
-    /// A single failure is ordinary, because a broker closes a connection whose login has expired.
+    /// The last error, if it is lasting. A single failure is normal, because a broker closes a connection whose login
+    /// has expired.
     pub(super) fn find_lasting_failure(&self) -> Option<String> {
         self.failure.as_ref().filter(|(.., is_lasting)| *is_lasting).map(|(error, ..)| error.to_string())
     }
 
-    /// `None` if it has not answered. Transactions are asked about only if a verdict `is_due`, because the broker goes through all of them.
+    /// Polls the broker; `None` if it does not answer, or is not retried yet. Whether its transaction coordinator is
+    /// loading is asked only while a verdict `is_due` or it was loading before, because that request makes the broker
+    /// go through all transactions.
     pub(super) async fn read_activity(
         &mut self,
         mut partitions: PartitionsByTopic,
@@ -207,14 +213,18 @@ impl BrokerLine {
             Err(code) => activity.is_loading = code == ResponseError::CoordinatorLoadInProgress.code(),
             Ok(listed) => activity.read_groups(&mut broker, listed, denied, active_groups).await?,
         }
-        if self.is_in_kraft_mode && (is_due || self.was_loading) {
-            activity.is_loading |= requests::is_loading_transactions(&mut broker).await?;
+        if self.is_in_kraft_mode
+            && (is_due || self.was_loading)
+            && requests::is_loading_transactions(&mut broker).await?
+        {
+            activity.is_loading = true;
         }
         self.connection = Some(broker);
         Ok(activity)
     }
 
-    /// `None` if it does not say.
+    /// The partitions in this coordinator's ongoing transactions that began before the given time; `None` if it can't
+    /// be asked.
     pub(super) async fn list_partitions_in_transactions(&mut self, began_before: i64) -> Option<Vec<PartitionName>> {
         let mut broker = self.connection.take()?;
         let listed = limit_time(requests::list_partitions_in_transactions(&mut broker, began_before)).await;
