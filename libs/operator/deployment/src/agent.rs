@@ -23,8 +23,8 @@ pub(crate) fn find_refusal(output: &ScriptOutput) -> Option<String> {
     if output.has("agent-works") {
         return None;
     }
-    let said = output.text("agent-refused");
-    let line = said.lines().find(|line| line.contains("agent stops")).or(said.lines().last());
+    let refusal = output.text("agent-refused");
+    let line = refusal.lines().find(|line| line.contains("agent stops")).or(refusal.lines().last());
     Some(line.unwrap_or("it printed nothing").trim().to_owned())
 }
 

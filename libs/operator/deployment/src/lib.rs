@@ -4,11 +4,11 @@
 //! - [`setup`] is `zk2kraft.toml`, and the secrets beside it.
 //! - [`machine`] runs a shell script somewhere, and [`hosts`] has the scripts for brokers and controllers.
 //! - [`change`] makes the changes that `hosts` plans, or leaves them to the operator.
-//! - [`ports`] puts all that behind the traits of `rollout`.
+//! - [`ports`] implements the traits of `rollout` with these parts.
 //! - [`containers`] reads a broker in a container, and [`kubernetes`] changes a StatefulSet.
-//! - [`restart`] is the gate that a broker's settings for KRaft mode must pass.
+//! - [`restart`] converts a broker's settings to KRaft mode, and applies the checks before its restart.
 //! - [`installation`] reads what stays on the machines after a migration.
-//! - [`agent`] builds what such a broker needs beside releases before 3.5.
+//! - [`agent`] is the Java agent that a broker in KRaft mode needs beside releases before 3.5.
 //! - [`controller_client`] finds the active controller, and sends it requests.
 
 pub mod agent;

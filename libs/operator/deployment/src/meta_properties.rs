@@ -1,7 +1,7 @@
 //! The two versions of `meta.properties` in a broker's log directories. Pure.
 //!
-//! A release in ZooKeeper mode refuses version 1 before it opens any log. That is the version of every cluster which
-//! began in KRaft mode.
+//! A release in ZooKeeper mode refuses version 1 before it opens any log. Every cluster that began in KRaft mode has
+//! version 1.
 
 fn replace_beginnings(text: &str, replacements: [(&str, &str); 2]) -> String {
     let mut new = String::new();
@@ -17,14 +17,14 @@ pub(crate) fn is_for_kraft_mode(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("version=1"))
 }
 
-/// The file with version 1. Otherwise an old release that is started by mistake would apply ZooKeeper's outdated
-/// retention to the logs.
+/// Converts the file to version 1, so that an old release refuses to start. If it were started by mistake, it would
+/// apply ZooKeeper's outdated retention settings to the logs.
 pub(crate) fn convert_to_kraft_mode(text: &str) -> String {
     replace_beginnings(text, [("version=0", "version=1"), ("broker.id=", "node.id=")])
 }
 
-/// The file with version 0. KRaft mode has given each log directory an id, and releases before 3.7 don't start unless
-/// all have the same file.
+/// Converts the file to version 0. `directory.id` is removed unless `keeps_directory_id`, because KRaft mode has given
+/// each log directory its own, and releases before 3.7 don't start unless all have the same file.
 pub(crate) fn convert_to_zookeeper_mode(text: &str, keeps_directory_id: bool) -> String {
     let is_kept = |line: &&str| keeps_directory_id || !line.starts_with("directory.id=");
     let kept: String = text.split_inclusive('\n').filter(is_kept).collect();

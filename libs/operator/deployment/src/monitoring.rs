@@ -8,8 +8,8 @@ use crate::setup::{ControllerPort, FILE_NAME, MigrationFile};
 
 const PAGE: &str = "docs/reference/monitoring.md";
 
-/// A hostile broker could otherwise open a port on the controllers' machines, so only the operator adds options. They give Kafka's
-/// controllers this `access`, such as "JMX at port 9090".
+/// The advice to add `options`, which give Kafka's controllers this `access`, such as "JMX at port 9090". We never add
+/// them ourselves, because a hostile broker could then open a port on the controllers' machines.
 fn advise_on_options(file: &MigrationFile, access: &str, options: &[String]) -> String {
     if options.iter().all(|option| file.controllers.add_options.contains(option)) {
         return format!(

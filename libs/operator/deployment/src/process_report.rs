@@ -7,7 +7,7 @@ use crate::machine::ScriptOutput;
 /// `O_APPEND` on Linux.
 const APPEND_FLAG: u32 = 0o2000;
 
-/// Whatever the report lacks is empty.
+/// Parses a report. A field that the report lacks is left empty.
 pub(crate) fn parse_process(report: &ScriptOutput) -> JavaProcess {
     let parse_entry = |line: &str| {
         line.split_once('\t')

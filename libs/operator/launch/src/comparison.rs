@@ -1,4 +1,4 @@
-//! What a broker had before its restart, and no longer has.
+//! Compares a broker's process before and after its restart, to find what it has lost.
 
 use crate::java_options::{is_dropped, parse_size};
 use crate::{JavaProcess, file_name, parent};
@@ -19,8 +19,8 @@ fn list_agents<'a>(options: &[&'a str]) -> Vec<&'a str> {
     options.iter().copied().filter_map(find_path).filter_map(|agent| agent.split('=').next()).collect()
 }
 
-/// The heap and the agents that the command line of `new` lacks, each as a noun such as "the agent jolokia.jar".
-/// Options that begin like one of `dropped` are not missed.
+/// The heap size and the agents that `old` had and `new` lacks, each as a noun such as "the agent jolokia.jar". Options
+/// that begin with one of the prefixes in `dropped` do not count as lost.
 pub fn list_lost_options(old: &JavaProcess, new: &JavaProcess, dropped: &[String]) -> Vec<String> {
     let mut options = old.options();
     options.retain(|option| !is_dropped(option, dropped));
@@ -42,24 +42,27 @@ pub fn list_lost_options(old: &JavaProcess, new: &JavaProcess, dropped: &[String
     losses
 }
 
-/// [`list_lost_options`], with ports and log files too. `listeners` is that setting of the old broker: the controllers
-/// compare those ports, and KRaft mode has no control plane listener.
+/// Like [`list_lost_options`], but also lists lost ports and log files.
+///
+/// `listeners` is the old broker's `listeners` setting. Its ports are ignored here, because the controllers compare
+/// them, and because KRaft mode has no control plane listener.
 pub fn list_losses(old: &JavaProcess, new: &JavaProcess, dropped: &[String], listeners: &str) -> Vec<String> {
-    let (gone, kept): (Vec<_>, Vec<_>) = old.options().into_iter().partition(|option| is_dropped(option, dropped));
-    let gone = format!("{listeners} {}", gone.join(" "));
+    let (ignored, kept): (Vec<_>, Vec<_>) = old.options().into_iter().partition(|option| is_dropped(option, dropped));
+    let ignored = format!("{listeners} {}", ignored.join(" "));
     let kept = kept.join(" ");
-    let is_missed = |port: &&u16| {
+    // An ephemeral port differs at each start, so it counts only if an option names it.
+    let counts_as_lost = |port: &&u16| {
         let is_named = |text| list_numbers(text).any(|number| number == **port);
-        (**port < old.first_ephemeral_port || is_named(&kept)) && !is_named(&gone)
+        (**port < old.first_ephemeral_port || is_named(&kept)) && !is_named(&ignored)
     };
     let is_open = |path: &str| {
         new.written_files.iter().any(|file| (parent(file), find_stem(file)) == (parent(path), find_stem(path)))
     };
-    // Kafka writes each of its checkpoints under such a name for a moment.
+    // Kafka writes each checkpoint to a `.tmp` file, which is open only for a moment.
     let files =
-        old.written_files.iter().filter(|file| !file.ends_with(".tmp") && !gone.contains(*file) && !is_open(file));
+        old.written_files.iter().filter(|file| !file.ends_with(".tmp") && !ignored.contains(*file) && !is_open(file));
     let mut losses = list_lost_options(old, new, dropped);
-    losses.extend(old.ports.difference(&new.ports).filter(is_missed).map(|port| format!("the port {port}")));
+    losses.extend(old.ports.difference(&new.ports).filter(counts_as_lost).map(|port| format!("the port {port}")));
     losses.extend(files.map(|file| format!("the log file {file}")));
     losses
 }

@@ -1,7 +1,8 @@
-//! The launch of a broker in another image.
+//! Derives how a broker is started in a new container image.
 //!
-//! The new image's entry point is not used, because what that makes of variables can only be guessed. The broker gets a whole file, and a
-//! script that calls Kafka's own. Nothing of the old image is left then, so the files there that the broker names are copied.
+//! The new image's entry point is not used, because we could only guess how it turns variables into settings. Instead
+//! the broker gets a complete configuration file, and a script that calls Kafka's start script. Nothing of the old
+//! image remains, so the files in it that the broker refers to are copied.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +22,7 @@ pub const NODE_VARIABLE: &str = "BROKER_NODE_IP";
 /// Ends each line of a start script that only a migration needs.
 const TEMPORARY: &str = " # until the end of the migration";
 
-/// What a script has in place of an address that the next container will not have.
+/// The shell expression that a script uses in place of the present container's IP address, which will change.
 const OWN_ADDRESS: &str = "$(hostname -i | cut -d ' ' -f 1)";
 
 const LOG_DIR: &str = "/tmp/logs";
@@ -49,7 +50,7 @@ impl CopiedPaths {
         self.0.entry(path.to_owned()).or_insert(format!("{prefix}-{name}")).clone()
     }
 
-    /// A text that names the copies in place of the old files.
+    /// Replaces the path of each copied file in `text` with the path of its copy.
     pub fn redirect(&self, text: &str) -> String {
         let redirect = |part: &str| {
             let path = part.trim_end_matches(PATH_SEPARATORS);
@@ -77,13 +78,13 @@ pub struct ContainerTarget<'a> {
     pub supplied: &'a BTreeMap<String, String>,
     /// The IP addresses of the present container.
     pub addresses: &'a [String],
-    /// The address of its node, if the next one has that of its own in [`NODE_VARIABLE`].
+    /// The address of the pod's node, if the next container gets its own node's address in [`NODE_VARIABLE`].
     pub node_address: Option<&'a str>,
-    /// Its host name, if the next one gets another.
+    /// The present container's host name, if the next container gets a different one.
     pub passing_name: Option<&'a str>,
-    /// Options for Java that it gets beside its own.
+    /// Java options to add to the broker's own.
     pub added_options: &'a [String],
-    /// The beginnings of options that it loses.
+    /// The prefixes of the Java options to drop.
     pub dropped_options: &'a [String],
 }
 
@@ -115,7 +116,8 @@ impl ContainerTarget<'_> {
         format!("\"{}\"", text.split_inclusive(is_separator).map(renew).collect::<String>())
     }
 
-    /// Arguments for those of these settings that name the present container.
+    /// The `--override` arguments for those settings in `listeners` that contain the present container's name or
+    /// address.
     fn render_overrides(&self, listeners: &[(&str, &str)]) -> String {
         let quoted = listeners.iter().map(|(key, value)| self.quote(&format!("{key}={value}")));
         quoted
@@ -128,7 +130,8 @@ impl ContainerTarget<'_> {
 }
 
 impl JavaProcess {
-    /// The same with absolute paths for its logging and its JAAS file, because the new image has another working directory.
+    /// Makes the paths of the Log4j file and the JAAS file absolute, because the new image has a different working
+    /// directory.
     #[must_use]
     pub fn with_absolute_paths(mut self) -> Self {
         let resolve = |word: &String| {
@@ -157,7 +160,7 @@ impl JavaProcess {
         entries.map(|entry| self.resolve(entry).replace("/bin/../", "/")).collect()
     }
 
-    /// The same with the folder of each jar in place of the jar, which is much shorter.
+    /// The class path with `FOLDER/*` in place of the jars in each folder, which is much shorter.
     pub fn abbreviate_class_path(&self) -> String {
         let shorten = |entry: String| if entry.ends_with(".jar") { format!("{}/*", parent(&entry)) } else { entry };
         let mut entries = Vec::from_iter(self.list_written_class_path().into_iter().map(shorten));
@@ -169,13 +172,13 @@ impl JavaProcess {
 /// A script with which a broker starts the new release, and runs as before.
 #[derive(Clone)]
 pub struct ContainerLaunch {
-    /// The variables for Kafka's script. An empty one leaves the choice to that.
+    /// The variables for Kafka's start script. An empty value means that the script uses its default.
     pub variables: BTreeMap<String, String>,
     exports: Vec<String>,
     start_script: String,
-    /// The path of its file.
+    /// The path of the broker's configuration file.
     config: String,
-    /// The arguments that follow that.
+    /// The `--override` arguments that follow that path.
     overrides: String,
     /// The old release's command line, with the copy of the old file.
     fallback: String,
@@ -205,8 +208,9 @@ impl ContainerLaunch {
             variables.insert("LOG_DIR".to_owned(), LOG_DIR.to_owned());
         }
 
-        // What the container's definition sets stays its business, so that a later change there counts. The process's own variable does
-        // not show that, because an entry point may have added to it, as Bitnami's adds the JAAS file to KAFKA_OPTS.
+        // A variable that the container's definition already sets correctly is not exported, so that later changes to
+        // the definition take effect. We compare with the definition and not with the process's environment, because an
+        // entry point may have added to the variable. Bitnami's adds the JAAS file to KAFKA_OPTS.
         let is_supplied = |name: &str, value: &str| {
             target.supplied.get(name).is_some_and(|supplied| supplied.split_whitespace().eq(value.split_whitespace()))
         };
@@ -236,7 +240,7 @@ impl ContainerLaunch {
         }
     }
 
-    /// The script for a broker that has no way back.
+    /// The start script for a broker that can no longer return to ZooKeeper.
     pub fn render(&self) -> String {
         let mut lines =
             vec!["# Starts the broker with the options that it had before its migration to KRaft.".to_owned()];
@@ -247,8 +251,9 @@ impl ContainerLaunch {
 
     /// The script while the broker may still return to ZooKeeper, by `rollback` or because a chart is applied again.
     ///
-    /// If the image is the old one, it starts the broker as it was. And whenever Kafka has ended it leaves the disks as the old release needs
-    /// them, because nothing of ours runs between that and a start from the operator's own manifest.
+    /// In the old image, the script starts the broker as it ran before. And whenever Kafka exits, the script leaves the
+    /// disks as the old release needs them, because none of our code runs between that exit and a start from the
+    /// operator's own manifest.
     pub fn render_for_migration(&self, name: &str, way_back: &WayBack, agent: Option<&str>) -> String {
         let fallback =
             format!("compgen -G {} >/dev/null || {{ clear_way; {}; }}", quote(&way_back.new_jar), self.fallback);
@@ -263,7 +268,8 @@ impl ContainerLaunch {
         }
 
         let run = [
-            // The file in the Secret goes at the end of the migration, while this process runs on.
+            // Kafka gets a copy, because the file in the Secret is removed at the end of the migration, while it still
+            // runs.
             format!("(umask 077 && cat {} >{RUNNING_FILE}) || exit", self.config),
             format!("{} {RUNNING_FILE}{} & trap 'kill $!' TERM", self.start_script, self.overrides),
             "while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done".to_owned(),
@@ -288,8 +294,10 @@ pub struct WayBack {
 }
 
 impl WayBack {
-    /// Releases before 3.6 don't start beside a replica that was set aside, and those before 3.7 not with disks whose ids differ. KRaft mode
-    /// needs these ids again, so they become comments.
+    /// The commands that prepare the disks for the old release. They delete the metadata log and our own empty stray
+    /// replicas, because releases before 3.6 don't start beside a stray replica. They also comment out `directory.id`,
+    /// because releases before 3.7 don't start if it differs between disks. It is not deleted, because KRaft mode needs
+    /// it again.
     fn render_clearing(&self) -> String {
         let strays =
             self.log_dirs.iter().map(|dir| format!(" {}*-stray", quote(&format!("{dir}/{}", self.proof_prefix))));
@@ -304,7 +312,8 @@ impl WayBack {
         }
     }
 
-    /// `None` with a single disk. The finalization raises the version of these files, and so ends the edits.
+    /// The command that runs `sed` on each `meta.properties`; `None` with a single disk. It edits only files of version
+    /// 0, so it does nothing once the finalization has raised the version.
     fn edit_directory_ids(&self, sed: &str) -> Option<String> {
         if self.log_dirs.len() <= 1 {
             return None;
@@ -317,7 +326,8 @@ impl WayBack {
     }
 }
 
-/// The lines of a script for the migration that set the broker's variables, with any that the operator has added.
+/// Removes the lines that only the migration needs from a start script. What remains sets the broker's variables,
+/// including any that the operator has added.
 pub fn remove_temporary_lines(script: &str) -> String {
     script.split_inclusive('\n').filter(|line| !line.trim_end().ends_with(TEMPORARY)).collect()
 }

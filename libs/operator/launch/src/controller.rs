@@ -1,4 +1,4 @@
-//! The service of Kafka's own controller, and the sandbox that ours has too.
+//! The systemd service of Kafka's own controller, and the sandbox that it shares with zk2kraft's controller.
 
 use std::net::IpAddr;
 
@@ -15,8 +15,8 @@ const DENIED_CALLS: &str = "~acct add_key bpf chroot clock_settime delete_module
     mount open_by_handle_at perf_event_open pivot_root process_vm_readv process_vm_writev ptrace reboot request_key setns \
     settimeofday swapoff swapon umount2 unshare userfaultfd";
 
-/// The sandbox of a controller that writes only to these folders. It has nothing that systemd 219 lacks, which is that of
-/// RHEL 7 and Amazon Linux 2.
+/// The sandbox of a controller that writes only to these folders. It uses only settings that systemd 219 has, which is
+/// the version in RHEL 7 and Amazon Linux 2.
 pub fn list_sandbox_lines(writable_folders: &[&str]) -> Vec<UnitLine> {
     let mut lines = vec![
         UnitLine::new("UMask", "0027"),
@@ -46,8 +46,8 @@ pub fn logs_allowed_operations(logging: &Properties) -> bool {
     loggers.into_iter().find_map(find_level).is_some_and(|level| ["DEBUG", "TRACE", "ALL"].contains(&level.as_str()))
 }
 
-/// The addresses at which an exporter listens. It keeps no text, because that comes from another machine, and goes into
-/// a unit.
+/// The addresses at which an exporter listens. The original text is not kept, because it comes from another machine and
+/// must not end up in a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ExporterBinding {
     Any,
@@ -102,7 +102,8 @@ impl MetricsExporter {
         })
     }
 
-    /// The option for a copy in `folder` on the machine `host`. It is no easier to reach than the broker's.
+    /// The Java option that runs a copy of the exporter from `folder` on the machine `host`. The copy is no more widely
+    /// reachable than the broker's exporter.
     pub fn render_option(&self, folder: &str, host: &str, port: u16) -> String {
         let bound = match self.binding {
             ExporterBinding::Any => String::new(),
@@ -114,7 +115,8 @@ impl MetricsExporter {
         format!("-javaagent:{folder}/exporter.jar={bound}{port}:{folder}/exporter.yml")
     }
 
-    /// The rules for that copy. With an address in them it would report the broker's metrics.
+    /// The rules for the controller's copy. `hostPort` and `jmxUrl` are removed, or it would report the broker's
+    /// metrics.
     pub fn adapt_rules(text: &str) -> String {
         text.split_inclusive('\n').filter(|line| !line.starts_with("hostPort") && !line.starts_with("jmxUrl")).collect()
     }
@@ -129,11 +131,11 @@ pub struct ControllerLaunch<'a> {
     pub user: &'a str,
     /// The folder of its release.
     pub release: &'a str,
-    /// Whether that is Kafka 4, and not 3.9.
+    /// Whether the release is Kafka 4, which uses Log4j 2, and not 3.9.
     pub has_log4j_2: bool,
     /// The folder of its Java.
     pub java_home: &'a str,
-    /// Its file.
+    /// The path of its configuration file.
     pub config: &'a str,
     /// The folder for [`Self::render_logging`].
     pub folder: &'a str,
@@ -154,8 +156,8 @@ pub struct ControllerLaunch<'a> {
 }
 
 impl ControllerLaunch<'_> {
-    /// The name and the text of its file for Log4j. Unlike Kafka's sample, this keeps at most 550 MB, beside any
-    /// log of allowed operations.
+    /// The name and the text of the controller's Log4j file. Unlike Kafka's sample, it keeps at most 550 MB of logs,
+    /// not counting the log of allowed operations.
     pub fn render_logging(&self) -> (&'static str, String) {
         let (name, general, authorizer) = match self.has_log4j_2 {
             true => (
@@ -183,7 +185,8 @@ impl ControllerLaunch<'_> {
 
     /// Its variables as `NAME=VALUE`.
     fn list_variables(&self) -> Vec<String> {
-        // A broker beside it lives on the page cache, so the controller takes at most half of what is left.
+        // A broker on the same machine depends on the page cache, so the heap is half of the available memory, within
+        // bounds.
         let (least, most) = size_controller_heap(self.partitions).into_inner();
         let logging = if self.has_log4j_2 { "log4j2.configurationFile=" } else { "log4j.configuration=file:" };
         let mut variables = vec![

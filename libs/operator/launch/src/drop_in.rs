@@ -17,20 +17,20 @@ const ZOOKEEPER_WORDS: [&str; 4] = ["zookeeper", "zkcli", "zkserver", "2181"];
 /// A broker that is killed while it stops has to recover its logs.
 const STOP_SECONDS_MIN: u64 = 30;
 
-/// What becomes of a command beside `ExecStart`.
+/// What we make of a hook, that is, of one of the service's commands other than `ExecStart`.
 enum HookKind {
     Harmless,
-    /// It is taken out. systemd does its work, or there is none left.
+    /// It is removed, because systemd does its work, or because there is nothing left for it to do.
     Needless,
-    /// The same for a script, which may have done more.
+    /// It may kill processes. It is removed too, but with a finding, because it may have done other things as well.
     StopScript,
     NeedsZooKeeper,
     EditsOldFile,
     Unknown,
 }
 
-/// A command and the text of its script, without comments, and with the values of the service's variables. Those may
-/// be secrets, so it must not be shown.
+/// A command followed by the text of its script, without comments, and with the service's variables expanded. The
+/// result must not be shown, because those variables may be secrets.
 fn expand(command: &str, service: &BrokerService) -> String {
     let command = service.supplied.expand(command);
     let script = service.scripts.get(&name_program(&command)).map_or("", String::as_str);
@@ -50,7 +50,7 @@ pub struct StartHooks {
     pub unknown: Vec<String>,
 }
 
-/// Judges them after the migration. `zookeeper_servers` are the cluster's, as `HOST:PORT`.
+/// Judges a service's start hooks after the migration. `zookeeper_servers` are the cluster's, as `HOST:PORT`.
 pub fn judge_start_hooks(service: &BrokerService, zookeeper_servers: &[String]) -> StartHooks {
     let servers = Vec::from_iter(zookeeper_servers.iter().map(String::as_str));
     let mut hooks = StartHooks::default();
@@ -116,7 +116,8 @@ fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &st
     }
 }
 
-/// The lines that take commands out of a service. systemd can only cancel all of one key, so the others are repeated.
+/// The drop-in's lines that remove hooks from a service. systemd can only clear all commands of a key, so the hooks
+/// that stay are then repeated.
 fn derive_hooks(
     service: &BrokerService,
     target: &LaunchTarget<'_>,
@@ -168,7 +169,7 @@ fn doubt_edit(subject: &str, target: &LaunchTarget<'_>) -> LaunchFinding {
     )
 }
 
-/// The lines for what a wrapper has done as root, such as `su` and `ulimit`.
+/// The unit's lines that replace what a wrapper script did as root, such as `su` and `ulimit`.
 pub(crate) fn derive_privileges(process: &ProcessContext, supplied: &ProcessContext) -> Vec<UnitLine> {
     let mut lines = Vec::new();
     if (&process.user, &process.group) != (&supplied.user, &supplied.group) {

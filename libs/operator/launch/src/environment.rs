@@ -1,7 +1,7 @@
 //! `kafka-env.sh`, the variables that a shell reads just before Kafka's start script.
 //!
-//! A drop-in can't hold them. Every user can read its values, they would overrule whatever is set in the unit later,
-//! and they would lose against an `EnvironmentFile`.
+//! They can't go into a drop-in, for three reasons: every user can read its values, they would override whatever is
+//! later set in the unit, and an `EnvironmentFile` would override them.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,8 @@ pub(crate) struct VariableLines<'a> {
     lines: Vec<ShellCommand>,
 }
 
-/// It leaves a space for each option that it takes out, because an empty variable would get the script's default.
+/// Defines the shell function `without`. It leaves a space for each option that it removes, because Kafka's script
+/// would replace an empty variable with its default.
 fn define_without() -> [ShellCommand; 2] {
     [
         shell_command!("# Prints the options in $1 that are not in $2."),
@@ -48,8 +49,8 @@ pub fn render_added_option(option: &str) -> String {
     format!("{}\n", prepend_options(option))
 }
 
-/// `KAFKA_OPTS` is changed option by option, so that a later one in the service does not cost the broker its JAAS file
-/// or its exporter.
+/// The lines for `KAFKA_OPTS`. They change it option by option, so that the broker keeps its JAAS file and its exporter
+/// if the operator later sets the variable in the service.
 fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Vec<ShellCommand> {
     let wanted: Vec<_> = wanted.split_whitespace().collect();
     let is_kept = |option: &&str| {
@@ -71,7 +72,8 @@ fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Ve
     let (agents, others): (Vec<_>, Vec<_>) = added.into_iter().partition(|option| option.starts_with("-javaagent:"));
 
     let mut lines = Vec::from_iter(render_removal(name, given.split_whitespace().filter(|option| !is_kept(option))));
-    // Java ends if an agent is loaded twice, and the operator may move it into the service.
+    // Java exits if an agent is loaded twice. So each is added only if absent, in case the operator moves it into the
+    // service.
     for agent in agents.into_iter().rev() {
         let jar = ExactText(file_name(agent.split('=').next().unwrap_or(agent)));
         lines.push(shell_command!("case $KAFKA_OPTS in */{}*) ;; *) {} ;; esac", jar, prepend_options(agent)));
@@ -82,8 +84,8 @@ fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Ve
     lines
 }
 
-/// The lines that give a variable its `wanted` value for as long as the service supplies the `given` one. A later
-/// value counts, except for what the new release is known not to start with.
+/// The lines that set a variable to `wanted` as long as the service still supplies the value `given`. If the operator
+/// changes the service later, that value wins, except for what the new release is known not to start with.
 fn render_default(name: VariableName<'_>, given: &str, wanted: &str, target: &LaunchTarget<'_>) -> Vec<ShellCommand> {
     let export = shell_command!("export {}={}", name, ExactText(wanted));
     let mut lines = match given {
@@ -105,7 +107,7 @@ fn render_default(name: VariableName<'_>, given: &str, wanted: &str, target: &La
     lines
 }
 
-/// The lines for the variables that need any. Without a service it is not known what is `supplied`.
+/// The lines for each variable that must be set or changed. `supplied` is `None` if the broker has no service.
 pub(crate) fn render_variables<'a>(
     variables: &'a BTreeMap<String, String>,
     process: &JavaProcess,

@@ -5,7 +5,7 @@
 pub enum LaunchConcern {
     /// The launch would not work.
     Obstacle,
-    /// It might fail later, and only the operator can know.
+    /// The launch might fail later, and only the operator can tell.
     Doubt,
     /// It works, and the operator should know what differs.
     Change,

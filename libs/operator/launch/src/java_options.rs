@@ -14,7 +14,7 @@ const GC_LOG_FLAGS: [&str; 10] = [
     "GCLogFileSize",
 ];
 
-/// The same for flags that Java 17 no longer has. Most belong to the collector CMS (JEP 363).
+/// The beginnings of `-XX:` flags that Java 17 no longer has. Most belong to the CMS collector (JEP 363).
 const REMOVED_FLAGS: [&str; 14] = [
     "UseConcMarkSweepGC",
     "UseParNewGC",
@@ -32,7 +32,7 @@ const REMOVED_FLAGS: [&str; 14] = [
     "PrintSafepointStatistics",
 ];
 
-/// An archive of classes fits only the jars from which it was made.
+/// Flags for class data sharing. They are dropped, because an archive fits only the jars from which it was made.
 const ARCHIVE_FLAGS: [&str; 2] = ["SharedArchiveFile", "ArchiveClassesAtExit"];
 
 fn is_among(option: &str, flags: &[&str]) -> bool {
@@ -49,7 +49,8 @@ pub(crate) fn is_removed(option: &str, java_version: u32) -> bool {
     java_version >= 17 && (option == "-d64" || is_among(option, &REMOVED_FLAGS))
 }
 
-/// The option for a Java of this version; `None` if it has none. `has_gc_file` says whether there is an `-Xloggc`.
+/// The equivalent of an option in this version of Java; `None` if it must be dropped. `has_gc_file` says whether the
+/// command line has an `-Xloggc`.
 pub(crate) fn translate_option(option: &str, java_version: u32, has_gc_file: bool) -> Option<String> {
     let has_xlog = java_version >= 9;
     if has_xlog && let Some(file) = option.strip_prefix("-Xloggc:") {

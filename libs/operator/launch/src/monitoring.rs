@@ -51,7 +51,8 @@ fn derive_jmx_options(process: &JavaProcess, port: u16) -> Vec<String> {
         let name = if is_loopback_name(name) { "127.0.0.1" } else { "{host}" };
         options.push(format!("{RMI_HOST}{name}"));
     }
-    // Without the broker's own choice Java asks for a login and TLS, but Kafka's script would turn both off.
+    // If the broker does not set these, Java requires a login and TLS. They are spelled out for the controller, because
+    // Kafka's script would turn both off.
     for name in ["authenticate", "ssl"] {
         if process.find_option(&format!("{JMX_PREFIX}.{name}=")).is_none() {
             options.push(format!("{JMX_PREFIX}.{name}=true"));
@@ -74,7 +75,8 @@ fn derive_jolokia_option(jar: &str, arguments: &str, port: u16) -> String {
 }
 
 impl MetricsAccess {
-    /// All that a process has. The controller would have JMX at `jmx_port`, and Jolokia at `http_port`.
+    /// All the ways in which a process offers its metrics. The controller would have JMX at `jmx_port`, and Jolokia at
+    /// `http_port`.
     pub fn list(process: &JavaProcess, jmx_port: u16, http_port: u16) -> Vec<Self> {
         let exporter = MetricsExporter::find(process);
         let mut found = Vec::new();

@@ -15,13 +15,13 @@ use crate::{JavaProcess, ProcessContext, UnitLine, redact_option, render_unit};
 pub struct LaunchPlan {
     /// The text of its file of variables, which only its user may read.
     pub environment: String,
-    /// The names of the variables that this sets.
+    /// The names of the variables that this file sets.
     pub variable_names: Vec<String>,
-    /// What it needs on its class path beside the new release, with colons.
+    /// The class path entries that the broker needs in addition to the new release, separated by colons.
     pub class_path: String,
     /// The file for Log4j 1 that it keeps, if any.
     pub logging_file: Option<String>,
-    /// The text of the drop-in for its service. Without a service, that of a script which starts it.
+    /// The text of the drop-in for the broker's service, or of a start script if it has no service.
     pub starter: String,
     /// The lines of a service with the same user, variables, limits and sandbox; empty without a service.
     pub sandbox: Vec<UnitLine>,
@@ -30,13 +30,14 @@ pub struct LaunchPlan {
 }
 
 impl LaunchPlan {
-    /// Derives the launch of `target` in the place of `process`. Where that and its `service` disagree, the process
-    /// counts.
+    /// Derives how `target` is started in place of `process`. Where the process and its `service` disagree, the process
+    /// wins.
     pub fn derive(process: &JavaProcess, service: Option<&BrokerService>, target: &LaunchTarget<'_>) -> Self {
         let supplied = service.map(|service| &service.supplied);
         let mut variables = derive_variables(process, supplied.unwrap_or(&ProcessContext::default()), target);
         let mut overruled = supplied.map(|supplied| list_overruled(process, supplied)).unwrap_or_default();
-        // Without a wrapper, such a variable can only be waiting for a restart, as a new password is.
+        // If the service calls Kafka's script directly, no wrapper can have changed these variables. So the service was
+        // edited and is waiting for a restart, for example with a new password, and its value must win.
         if service.is_some_and(|service| service.unit.find_start_script().is_some()) {
             for name in overruled.extract_if(.., |name| !is_for_script(name)) {
                 variables.remove(name);
@@ -73,7 +74,7 @@ impl LaunchPlan {
         self.starter.lines().any(|line| split_repeated_command(line).is_some())
     }
 
-    /// The lines of [`Self::starter`] without comments and without those arguments.
+    /// The lines of [`Self::starter`] for display: without comments, and without the arguments of repeated commands.
     pub fn describe_starter(&self) -> Vec<String> {
         let redact = |line: &str| match split_repeated_command(line) {
             Some((key, command)) => format!("{key}={} ...", name_program(command)),
@@ -87,7 +88,8 @@ fn split_repeated_command(line: &str) -> Option<(&str, &str)> {
     line.split_once('=').filter(|(key, value)| key.starts_with("Exec") && *key != "ExecStart" && !value.is_empty())
 }
 
-/// The file of variables belongs to the broker's user, so root does not read it.
+/// The start script for a broker without a service. It switches to the broker's user first, because the file of
+/// variables belongs to that user, and so root must not source it.
 fn render_launcher(ProcessContext { user, limits, .. }: &ProcessContext, target: &LaunchTarget<'_>) -> String {
     let mut lines = vec![
         shell_command!("#!/bin/sh"),
@@ -105,9 +107,9 @@ fn render_launcher(ProcessContext { user, limits, .. }: &ProcessContext, target:
 fn inspect_process(process: &JavaProcess, overruled: &[&str], target: &LaunchTarget<'_>) -> Vec<LaunchFinding> {
     use LaunchConcern::{Change, Obstacle};
     let version = target.java.version;
-    let name_options = |is_meant: &dyn Fn(&str) -> bool| {
-        let meant = process.options().into_iter().filter(|option| is_meant(option) && !target.drops(option));
-        Vec::from_iter(meant.map(redact_option)).join(", ")
+    let name_options = |is_selected: &dyn Fn(&str) -> bool| {
+        let selected = process.options().into_iter().filter(|option| is_selected(option) && !target.drops(option));
+        Vec::from_iter(selected.map(redact_option)).join(", ")
     };
     let mut findings = Vec::new();
 

@@ -6,7 +6,7 @@ use crate::{file_name, parent};
 
 const MAIN_CLASS: &str = "kafka.Kafka";
 
-/// The limits that matter to a broker: the name in `/proc/PID/limits`, and that in a unit of systemd.
+/// The limits that matter to a broker, each with its name in `/proc/PID/limits` and its name in a systemd unit.
 const LIMITS: [(&str, &str); 3] =
     [("Max open files", "LimitNOFILE"), ("Max processes", "LimitNPROC"), ("Max locked memory", "LimitMEMLOCK")];
 
@@ -97,7 +97,7 @@ pub struct JavaProcess {
     pub context: ProcessContext,
     /// Its class path.
     pub class_path: Vec<ClassPathEntry>,
-    /// The SHA-256 in hex of the file for Log4j 1 that it names, or nothing.
+    /// The SHA-256 in hex of the Log4j 1 file that its command line names; empty if there is none.
     pub logging_checksum: String,
     /// Its standard output, if that is a file which its user may write.
     pub output: Option<OutputFile>,
@@ -128,7 +128,7 @@ impl JavaProcess {
         options
     }
 
-    /// What follows this beginning in the last option that has it, because that is the one which Java uses.
+    /// The rest of the last option that starts with `beginning`. Java uses the last one if an option is repeated.
     pub fn find_option(&self, beginning: &str) -> Option<&str> {
         self.options().into_iter().rev().find_map(|option| option.strip_prefix(beginning))
     }
@@ -139,7 +139,8 @@ impl JavaProcess {
         self.class_path.iter().find(|entry| file_name(&entry.path).starts_with("kafka_2."))
     }
 
-    /// The folder of its release, without links. Of a package that is spread over `/usr`, the folder with its jars.
+    /// The folder of its release, with links resolved. For a package that is spread over `/usr`, the folder with its
+    /// jars.
     pub fn release_folder(&self) -> Option<&str> {
         let jars = parent(&self.find_server_jar()?.path);
         Some(jars.strip_suffix("/libs").unwrap_or(jars))
@@ -153,14 +154,15 @@ impl JavaProcess {
         matches!((numbers.next().flatten(), numbers.next().flatten()), (Some(3 | 7), Some(6..)))
     }
 
-    /// The other path by which it has reached its release, such as `/opt/kafka`.
+    /// The symbolic link through which the process reaches its release, such as `/opt/kafka`.
     pub(crate) fn release_link(&self) -> Option<&str> {
         let link = parent(&self.find_server_jar()?.written).strip_suffix("/libs")?.trim_end_matches("/bin/..");
         let is_other_path = link.starts_with('/') && Some(link) != self.release_folder();
         if is_other_path { Some(link) } else { None }
     }
 
-    /// An option or a path that keeps its meaning if the link to the release is moved.
+    /// Replaces the link to the release with the real folder in an option or a path, which then keeps its meaning if
+    /// the link is moved.
     pub fn pin_to_release(&self, text: &str) -> String {
         let Some(folder) = self.release_folder() else { return text.to_owned() };
         let link = format!("{}/", self.release_link().unwrap_or(folder));
@@ -171,7 +173,7 @@ impl JavaProcess {
         text.split_inclusive([':', '=', ',']).map(pin).collect()
     }
 
-    /// The absolute path for one on its command line.
+    /// Makes a path from the command line absolute, and pins it to the release.
     pub fn resolve(&self, path: &str) -> String {
         match path.starts_with('/') {
             true => self.pin_to_release(path),

@@ -7,7 +7,7 @@ const HIDDEN: &str = "...";
 /// The endings of the names of properties that hold a path or a port.
 const HARMLESS_PROPERTIES: [&str; 5] = [".dir", ".configuration", ".configurationFile", ".port", ".login.config"];
 
-/// A shorter value would be found all over any text.
+/// Shorter values are not redacted in output, because they would match all over any text.
 const SECRET_LENGTH_MIN: usize = 4;
 
 fn find_secret(option: &str) -> Option<&str> {
@@ -26,8 +26,8 @@ pub fn redact_option(option: &str) -> String {
     }
 }
 
-/// The output of a launch in the place of `process`, without stack traces, and without what Java or a script has
-/// repeated of its options and variables.
+/// Makes the output of a launch safe to show. It removes stack traces, and hides any secrets from the options and
+/// variables of `process` that Java or a script has echoed.
 pub fn redact_output(output: &str, process: &JavaProcess) -> String {
     let is_noise = |line: &str| {
         ["at ", "Picked up", "NOTE: Picked up", "DEPRECATED", "To use a Log4j", "You can also use"]
@@ -36,11 +36,11 @@ pub fn redact_output(output: &str, process: &JavaProcess) -> String {
     };
     let text =
         Vec::from_iter(output.lines().map(str::trim).filter(|line| !line.is_empty() && !is_noise(line))).join("\n");
-    let is_telling = |name: &str| {
+    let suggests_secret = |name: &str| {
         ["PASS", "SECRET", "TOKEN", "KEY", "JAAS", "CRED"].iter().any(|word| name.to_uppercase().contains(word))
     };
     let variables =
-        process.context.environment.iter().filter(|(name, _)| is_telling(name)).map(|(_, value)| value.as_str());
+        process.context.environment.iter().filter(|(name, _)| suggests_secret(name)).map(|(_, value)| value.as_str());
     let secrets = process.options().into_iter().filter_map(find_secret).chain(variables);
     secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN).fold(text, |text, secret| text.replace(secret, HIDDEN))
 }

@@ -27,7 +27,7 @@ const UNEDITED_LOGGING: [&str; 2] = ["4337fa21e7d748ce", "0c5e8124cf9f8bc1"];
 /// The beginnings of the names of variables that describe one login or one start, or that only Kafka's scripts use.
 const TRANSIENT_PREFIXES: &str = "SSH_ SUDO_ XDG_ DBUS_ SYSTEMD_ SUPERVISOR_ MEMORY_PRESSURE_ WATCHDOG_ LISTEN_ LESS \
     HIST TMUX TERM BASH_ MOTD_ ANSIBLE_ SELINUX_ SCALA_";
-/// The same for whole names.
+/// The whole names of further such variables.
 const TRANSIENT_NAMES: &str = "_ PWD OLDPWD SHLVL SHELL HOME USER USERNAME LOGNAME MAIL LS_COLORS DISPLAY STY WINDOW PS1 \
     INVOCATION_ID JOURNAL_STREAM NOTIFY_SOCKET PIDFILE MAINPID CREDENTIALS_DIRECTORY RUNTIME_DIRECTORY";
 
@@ -61,8 +61,10 @@ fn choose_variable(option: &str) -> &'static str {
     OTHER
 }
 
-/// Each option with its variable, and whether the service has put it there.
+/// Assigns each option on the command line to a variable. Each entry has the variable's name, the option, and whether
+/// the service supplied that option.
 fn assign_options<'a>(process: &'a JavaProcess, supplied: &ProcessContext) -> Vec<(&'static str, &'a str, bool)> {
+    // Options are matched with the service's variables first, and then with the process's own KAFKA_OPTS.
     let mut options: Vec<_> = process.options().into_iter().map(|option| (option, None)).collect();
     let of_service = OPTION_VARIABLES.into_iter().rev().map(|name| (name, supplied, true));
     for (name, context, is_supplied) in of_service.chain([(OTHER, &process.context, false)]) {
@@ -78,6 +80,7 @@ fn assign_options<'a>(process: &'a JavaProcess, supplied: &ProcessContext) -> Ve
     options.retain(|(word, owner)| {
         owner.is_some() || !word.starts_with(LOG_DIR_OPTION) && !ports.iter().any(|port| port == word)
     });
+    // Any other option gets the variable that is usual for its kind.
     let complete = |(word, owner): (_, Option<_>)| {
         let (name, is_supplied) = owner.unwrap_or_else(|| (choose_variable(word), false));
         (name, word, is_supplied)
@@ -91,7 +94,8 @@ fn find_jmx_port(process: &JavaProcess) -> &str {
     if process.options().contains(&format!("{JMX_OPTION}.port={port}").as_str()) { port } else { "" }
 }
 
-/// The file for Log4j 1 that the new release has to read: any but the unedited one that the old script has chosen.
+/// The Log4j 1 file that the new release has to read. `None` if the broker has none, or uses the unedited default that
+/// the old start script chose.
 pub(crate) fn find_own_logging_file(process: &JavaProcess) -> Option<String> {
     let path = process.find_option(LOGGING_OPTION)?.trim_start_matches("file://").trim_start_matches("file:");
     let is_default = path.contains("/../config/")
@@ -99,7 +103,8 @@ pub(crate) fn find_own_logging_file(process: &JavaProcess) -> Option<String> {
     if is_default { None } else { Some(process.resolve(path)) }
 }
 
-/// Whether the script has chosen these options by itself. Then the new one may choose again.
+/// Whether these options are the old start script's defaults for the variable `name`. If so, the new script may apply
+/// its own defaults.
 fn is_default(name: &str, options: &[&str], process: &JavaProcess) -> bool {
     let text = options.join(" ");
     match name {
@@ -119,7 +124,8 @@ fn is_default(name: &str, options: &[&str], process: &JavaProcess) -> bool {
     }
 }
 
-/// The value that each variable must have for the new start script. An empty one leaves the choice to the script.
+/// The value that each variable must have for the new start script. An empty value means that the script uses its
+/// default.
 pub(crate) fn derive_variables(
     process: &JavaProcess,
     supplied: &ProcessContext,
@@ -147,7 +153,7 @@ pub(crate) fn derive_variables(
             _ if given.is_empty() && is_default(name, &old_words, process) => String::new(),
             _ if !given.is_empty() && given.split_whitespace().eq(&new) => given.to_owned(),
             // A space keeps the script from adding its default, such as a second collector or a heap of 1 GiB.
-            none if none.is_empty() && name != OTHER => " ".to_owned(),
+            options if options.is_empty() && name != OTHER => " ".to_owned(),
             value => value,
         };
         set(name, &value);
@@ -163,7 +169,7 @@ pub(crate) fn derive_variables(
     if !target.java.is_the_brokers || process.words.first().is_some_and(|program| program != "java") {
         set("JAVA_HOME", &target.java.home);
     }
-    // The first two would send Java into the background, and the debugger is among the options already.
+    // `-daemon` and DAEMON_MODE would send Java into the background. KAFKA_DEBUG's options are already carried over.
     set("EXTRA_ARGS", process.context.variable("EXTRA_ARGS").replace("-daemon", "").trim());
     set("DAEMON_MODE", "");
     set("KAFKA_DEBUG", "");

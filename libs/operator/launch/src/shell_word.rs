@@ -10,7 +10,7 @@ use crate::quote;
 pub(crate) struct VariableName<'a>(&'a str);
 
 impl<'a> VariableName<'a> {
-    /// `None` if a shell has no such names.
+    /// `None` if the text is not a valid name for a shell variable.
     pub(crate) fn parse(name: &'a str) -> Option<Self> {
         let is_name = name.starts_with(|character: char| !character.is_ascii_digit())
             && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_');
@@ -28,7 +28,8 @@ impl ShellArgument for VariableName<'_> {
     }
 }
 
-/// A value that keeps its line breaks, as a key in a variable must. It does not belong in a comment.
+/// A value that is quoted with its line breaks intact, as a PEM key in a variable needs. So it must not be used in a
+/// comment.
 pub(crate) struct ExactText<'a>(pub(crate) &'a str);
 
 impl ShellArgument for ExactText<'_> {

@@ -20,15 +20,15 @@ pub struct LaunchTarget<'a> {
     pub jars: &'a [String],
     /// Its Java.
     pub java: JavaRuntime,
-    /// The broker's file from then on.
+    /// The path of the broker's new configuration file.
     pub config: &'a str,
-    /// The one that it has now.
+    /// The path of its present configuration file.
     pub old_config: &'a str,
     /// Where [`LaunchPlan::environment`](crate::LaunchPlan::environment) will be.
     pub environment_file: &'a str,
-    /// Options for Java that it gets beside its own.
+    /// Java options to add to the broker's own.
     pub added_options: &'a [String],
-    /// The beginnings of options that it loses.
+    /// The prefixes of the Java options to drop.
     pub dropped_options: &'a [String],
 }
 

@@ -18,20 +18,20 @@ const NOT_PROGRAMS: [&str; 10] = ["sh", "bash", "exec", "nohup", "env", "export"
 #[derive(Clone, Default)]
 pub struct ServiceUnit {
     name: String,
-    /// The name of the drop-in or nothing, the key, and the value.
+    /// For each setting: the name of its drop-in (empty for the unit itself), the key, and the value.
     settings: Vec<(String, String, String)>,
 }
 
 impl ServiceUnit {
-    /// Reads the output of `systemctl cat`. Unlike `systemctl show`, that has what our drop-in overrules, and what the
-    /// next reload will bring.
+    /// Reads the output of `systemctl cat`, and leaves our drop-in out. Unlike `systemctl show`, that output includes
+    /// the settings that our drop-in overrides, and edits that await the next reload.
     pub fn parse(name: &str, text: &str) -> Self {
         let mut unit = Self::parse_with_ours(name, text);
         unit.settings.retain(|(drop_in, ..)| drop_in != DROP_IN);
         unit
     }
 
-    /// The same with our drop-ins.
+    /// Like [`Self::parse`], but keeps the settings of our drop-in.
     pub fn parse_with_ours(name: &str, text: &str) -> Self {
         let mut drop_in = "";
         let mut section = "";
@@ -42,6 +42,7 @@ impl ServiceUnit {
             if names_file && let Some((_, file)) = line.rsplit_once("service.d/") {
                 drop_in = file;
             } else if line.starts_with(['#', ';']) {
+                // Any other comment is skipped.
             } else if entry.is_empty() && line.starts_with('[') {
                 section = line;
             } else if let Some(continued) = line.strip_suffix('\\') {
@@ -79,7 +80,7 @@ impl ServiceUnit {
         name_program(self.get("ExecStart").unwrap_or_default())
     }
 
-    /// Kafka's own start script, if nothing else stands between the service and that.
+    /// The path of Kafka's own start script, if the service calls it directly, without a wrapper.
     pub fn find_start_script(&self) -> Option<String> {
         let program = self.start_program();
         let is_kafkas =
@@ -114,7 +115,8 @@ impl ServiceUnit {
     }
 }
 
-/// What a command of a unit runs first, other than a shell. It has no arguments, so it may be shown.
+/// The program that a unit's command runs first, not counting a shell. Its arguments are left out, so it is safe to
+/// show.
 pub(crate) fn name_program(command: &str) -> String {
     let command = command.trim_start_matches(['-', '+', '!', ':', '@']);
     let words = shlex::split(command).unwrap_or_else(|| command.split_whitespace().map(str::to_owned).collect());

@@ -1,4 +1,5 @@
-//! The one way into a unit of systemd. A value may be from another machine, so it can never begin a line of its own.
+//! The only way to build a line of a systemd unit. A value may come from another machine, so it is escaped, and can
+//! never begin a line of its own.
 
 use std::fmt::{self, Display, Write as _};
 
@@ -22,7 +23,7 @@ impl UnitLine {
                 line.push(character);
             }
         }
-        // An odd backslash at the end would swallow the next line.
+        // An odd number of backslashes at the end would join the next line to this one.
         if line.chars().rev().take_while(|character| *character == '\\').count() % 2 == 1 {
             line.push('\\');
         }

@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 /// Stands for a secret.
 const REDACTED: &str = "[redacted]";
 
-/// What a log without damage has.
+/// The summary of a dump that found no damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DumpSummary {
     /// How many batches were written.
@@ -133,11 +133,11 @@ fn refuse_faults(path: &Path, counts: &DumpCounts, damage: &[FileDamage]) -> Res
     Err(failure.field("batches", batches).field("records", records).field("damage", damage).field("unknown", unknown))
 }
 
-/// Whether a damaged file without any batch can be a log: in a directory only logs are read, and other files need one
-/// of these extensions.
+/// Whether a path without any readable batch can still be a damaged log. That is so for a directory, in which only log
+/// files are read, and for a file with the extension of a segment or a snapshot.
 fn could_be_log_path(path: &Path) -> bool {
-    let is_logs = |extension: &std::ffi::OsStr| extension == "log" || extension == "checkpoint";
-    path.is_dir() || path.extension().is_some_and(is_logs)
+    let is_log_extension = |extension: &std::ffi::OsStr| extension == "log" || extension == "checkpoint";
+    path.is_dir() || path.extension().is_some_and(is_log_extension)
 }
 
 /// An unknown kind of record, by Kafka's numbers, and how many there are.

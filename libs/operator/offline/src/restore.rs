@@ -25,25 +25,25 @@ pub struct RestoreRequest {
 /// # Errors
 /// Blocked, with every reason against writing; the backup lacks a path; or either side can't be read.
 pub async fn plan_restoration(request: &RestoreRequest, zookeeper: &ZooKeeperTarget) -> Result<RestorePlan, Failure> {
-    let kept = backup::open(&request.backup_file)?;
+    let backed_up = backup::open(&request.backup_file)?;
     let present = backup::read_without_access_lists(zookeeper).await?;
-    let blocked = blockers(&kept, &present, request.despite_brokers);
+    let blocked = blockers(&backed_up, &present, request.despite_brokers);
     if !blocked.is_empty() {
         let failure = Failure::blocked("nothing was restored");
         return Err(blocked.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)));
     }
     let paths: Vec<_> = request.paths.iter().map(|path| format!("/{}", path.trim_matches('/'))).collect();
-    if let Some(unknown) = paths.iter().find(|path| *path != "/" && !kept.znodes.contains_key(*path)) {
+    if let Some(unknown) = paths.iter().find(|path| *path != "/" && !backed_up.znodes.contains_key(*path)) {
         return Err(Failure::failed(format!("{} has no {unknown}", request.backup_file.display()))
             .next("look for the path in that file, which has one znode per line"));
     }
-    Ok(plan_restore(&kept, &present, &paths))
+    Ok(plan_restore(&backed_up, &present, &paths))
 }
 
 /// Writes what was planned.
 ///
 /// # Errors
-/// ZooKeeper can't be reached, or refuses a write. A new plan then has the rest.
+/// ZooKeeper can't be reached, or refuses a write. A new plan then contains the remaining writes.
 pub async fn restore(plan: RestorePlan, zookeeper: &ZooKeeperTarget) -> Result<(), Failure> {
     let session = zookeeper.connector.connect().await?;
     plan.carry_out(session.as_ref()).await.map_err(|error| {
@@ -58,18 +58,18 @@ pub async fn restore(plan: RestorePlan, zookeeper: &ZooKeeperTarget) -> Result<(
 }
 
 /// The reasons against writing, each with what to do about it.
-fn blockers(kept: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(String, &'static str)> {
+fn blockers(backed_up: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(String, &'static str)> {
     let mut reasons = Vec::new();
-    if kept.origin.without_secrets {
+    if backed_up.origin.without_secrets {
         let reason =
             "the file has no secrets, because it was written with --without-secrets: users could not authenticate";
         reasons.push((reason.to_owned(), "name a backup that was written without that flag"));
     }
 
     let cluster = |backup: &ZkBackup| backup.znodes.get(path::CLUSTER_ID).map(|znode| znode.data.clone());
-    if let Some(kept_id) = cluster(kept)
+    if let Some(backed_up_id) = cluster(backed_up)
         && let Some(present_id) = cluster(present)
-        && kept_id != present_id
+        && backed_up_id != present_id
     {
         let reason = "the file belongs to another cluster: /cluster/id differs";
         reasons.push((reason.to_owned(), "check --from and --zookeeper"));

@@ -1,4 +1,4 @@
-//! A count and a digest for each family of metadata, so that two sides can be compared on paper.
+//! A count and a digest for each family of metadata, so that a reader of the report can compare two states.
 //!
 //! A digest covers what operators create: names, assignments, configs, quotas, access. It leaves out what brokers
 //! change by themselves, such as leaders, in-sync replicas and epochs, and passwords, because a short digest could give
@@ -14,7 +14,7 @@ use metadata_core::record::{AccessControlEntryRecord, ConfigRecord, MetadataReco
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// Bytes of a digest that are shown.
+/// How many bytes of a digest are shown.
 const SHOWN: usize = 8;
 
 /// A family of metadata at two times.
@@ -83,7 +83,7 @@ fn strip_volatile_fields(record: MetadataRecord) -> Option<(&'static str, Metada
 
 fn digests(image: &MetadataImage) -> BTreeMap<&'static str, (u64, String)> {
     let mut families: BTreeMap<&'static str, Vec<[u8; 32]>> = BTreeMap::new();
-    // The highest version holds every image.
+    // Every image can be written at the highest metadata version.
     for VersionedRecord { record, version } in image.to_records_at(MetadataVersion::HIGHEST).into_iter().flatten() {
         let Some((family, record)) = strip_volatile_fields(record) else { continue };
         let mut bytes = Vec::new();
@@ -92,14 +92,14 @@ fn digests(image: &MetadataImage) -> BTreeMap<&'static str, (u64, String)> {
         }
         families.entry(family).or_default().push(Sha256::digest(&bytes).into());
     }
-    let sum = |mut each: Vec<[u8; 32]>| {
-        // The order of either side must not matter.
-        each.sort_unstable();
-        let whole = each.iter().fold(Sha256::new(), |whole, one| whole.chain_update(one)).finalize();
+    let sum = |mut hashes: Vec<[u8; 32]>| {
+        // Sort, so that the order of the records does not matter.
+        hashes.sort_unstable();
+        let whole = hashes.iter().fold(Sha256::new(), |whole, one| whole.chain_update(one)).finalize();
         let shown: String = whole.iter().take(SHOWN).map(|byte| format!("{byte:02x}")).collect();
-        (each.len() as u64, shown)
+        (hashes.len() as u64, shown)
     };
-    families.into_iter().map(|(family, each)| (family, sum(each))).collect()
+    families.into_iter().map(|(family, hashes)| (family, sum(hashes))).collect()
 }
 
 #[cfg(test)]

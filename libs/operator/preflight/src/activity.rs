@@ -28,18 +28,18 @@ pub struct StoppedCluster {
 /// # Errors
 /// As [`inspect_cluster`], and when ZooKeeper refuses a read.
 pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster, Failure> {
-    let seen = inspect_cluster(connector).await?;
+    let summary = inspect_cluster(connector).await?;
     let nodes = read_activity_znodes(connector).await?;
-    let (mut reasons, notes) = assess(&seen.alive, &nodes);
+    let (mut reasons, notes) = assess(&summary.alive, &nodes);
     let mut facts = ClusterFacts::default();
-    facts.zookeeper.ownerless.clone_from(&seen.ownerless);
+    facts.zookeeper.ownerless.clone_from(&summary.ownerless);
     reasons.extend(
         check_part(CheckOccasion::Launch, &[FactSource::Registrations], &facts)
             .iter()
             .map(|finding| format!("{} {}", finding.subject, finding.sentence())),
     );
     let time = TimestampMs(nodes.epoch.map_or(0, |epoch| epoch.stat.mtime_ms));
-    Ok(StoppedCluster { summary: seen, time, reasons, notes })
+    Ok(StoppedCluster { summary, time, reasons, notes })
 }
 
 fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
@@ -67,7 +67,7 @@ fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
     MigrationTraces { role, marker }
 }
 
-/// Checks whether a migration is under way. Writes nothing.
+/// Reads the znodes that show whether a migration is under way. Writes nothing.
 ///
 /// # Errors
 /// ZooKeeper is out of reach, or refuses a read.
@@ -108,7 +108,7 @@ async fn read(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
     Ok(ActivityZnodes { controller: next(), marker: next(), epoch: next() })
 }
 
-/// Every reason against an export, and what is worth knowing.
+/// Returns the reasons against an export, and the notes for the operator.
 fn assess(alive: &[String], nodes: &ActivityZnodes) -> (Vec<String>, Vec<String>) {
     let mut reasons: Vec<String> =
         alive.iter().map(|id| format!("broker {id} is alive in {}: stop it", path::BROKER_IDS)).collect();

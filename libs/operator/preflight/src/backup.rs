@@ -21,7 +21,7 @@ pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
     store_zk::backup::read_backup(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
 }
 
-/// The same without access lists, which is faster, and enough for callers that only read.
+/// Like [`read`], but without the znodes' access lists. That is faster, and enough if the backup is never restored.
 ///
 /// # Errors
 /// As [`read`].
@@ -31,7 +31,7 @@ pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<Zk
         .map_err(zookeeper_read_failure)
 }
 
-/// Reads until nothing changes any longer; also returns the znodes that kept changing.
+/// Reads repeatedly until the znodes stop changing. Also returns the paths of any that kept changing.
 ///
 /// # Errors
 /// As [`read`].
@@ -48,7 +48,7 @@ fn origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {
 /// Reads a backup file.
 ///
 /// # Errors
-/// It can't be read, or is not a backup; then the reason has the line.
+/// It can't be read, or is not a backup. In the second case the error names the line.
 pub fn open(file: &Path) -> Result<ZkBackup, Failure> {
     let unusable = || Failure::failed(format!("{} can't be used", file.display()));
     let next = "name a file that `zk2kraft tool backup` has written";
@@ -56,17 +56,18 @@ pub fn open(file: &Path) -> Result<ZkBackup, Failure> {
     ZkBackup::parse(&text).map_err(|reason| unusable().because(&reason).next(next))
 }
 
-/// A backup file as a ZooKeeper in memory, with the settings of `source` or, if that names none, those that the file needs.
+/// Loads a backup file into an in-memory ZooKeeper. It gets the settings of `source`, or, if that has none, the minimal
+/// settings that are needed to read the backup.
 ///
 /// # Errors
-/// The file, or that of `source`, can't be used.
+/// The backup, or the settings file of `source`, can't be used.
 pub fn load_in_memory(file: &Path, source: &ZooKeeperSource) -> Result<ZooKeeperTarget, Failure> {
     let backup = open(file)?;
     let settings = match source.read_settings()? {
         Some(settings) => settings,
         None => {
-            let nowhere = Properties::parse("zookeeper.connect=localhost:2181")?;
-            let mut settings = ZkSettings::from_properties(&nowhere, &|_| Ok(String::new()))?;
+            let placeholder = Properties::parse("zookeeper.connect=localhost:2181")?;
+            let mut settings = ZkSettings::from_properties(&placeholder, &|_| Ok(String::new()))?;
             let secret = backup.origin.password_encoder_secret.as_str();
             settings.password_encoder =
                 if secret.is_empty() { None } else { Some(PasswordEncoderSettings::new(secret)) };

@@ -9,7 +9,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use tokio::time::timeout;
 
-/// How long a broker may take for one reading.
+/// How long a broker may take to answer one query.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns the first answer, or the reason why the last listener gave none.
@@ -33,7 +33,8 @@ pub(crate) async fn limit_time<T>(asking: impl Future<Output = Result<T, Channel
     timeout(ANSWERED_WITHIN, asking).await.map_err(late)?
 }
 
-/// The listener that the controllers will use. If none is chosen yet, all that can be reached, with the one between brokers first.
+/// The endpoints to try: the listener that the controllers will use. If none is chosen yet, all reachable listeners,
+/// with the inter-broker listener first.
 fn list_endpoints(facts: &ClusterFacts, id: NodeId) -> Vec<ListenerEndpoint> {
     let Some(broker) = facts.zookeeper.registrations.get(&id) else { return Vec::new() };
     if let Some(chosen) = facts.controllers.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name)) {

@@ -6,7 +6,8 @@ use checks::{FindingSubject, MachineFacts, summarize_subjects};
 use deployment::setup::MigrationFile;
 use metadata_core::id::NodeId;
 
-/// Each distinct line with the brokers that have it. A line that only some have follows the one that it follows there.
+/// Merges the machines' diffs: each distinct line, with the brokers that have it. A line that only some brokers have is
+/// placed after the line that precedes it in their diff.
 fn merge_changes(machines: &[&MachineFacts]) -> Vec<(String, BTreeSet<NodeId>)> {
     let mut merged = Vec::<(String, BTreeSet<NodeId>)>::new();
     for machine in machines {
@@ -23,7 +24,7 @@ fn merge_changes(machines: &[&MachineFacts]) -> Vec<(String, BTreeSet<NodeId>)> 
     merged
 }
 
-/// Whether at least half of the lines of each are the other's too.
+/// Whether the two machines' diffs share at least half of the lines of each.
 fn are_alike(one: &MachineFacts, other: &MachineFacts) -> bool {
     let shared = one.changes.iter().filter(|line| other.changes.contains(line)).count();
     2 * shared >= one.changes.len().max(other.changes.len())
@@ -34,7 +35,8 @@ fn name_brokers(ids: &BTreeSet<NodeId>) -> String {
     summarize_subjects(&subjects.iter().collect())
 }
 
-/// The lines of a diff. Brokers that are alike share one, in which a line that is not for all names its brokers.
+/// Describes the changes as the lines of a diff. Brokers with similar changes share one diff, in which a line that
+/// applies to only some of them names those.
 pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
     let mut lines = describe_broker_changes(machines);
     lines.extend(describe_controller_changes(file, machines));
@@ -43,19 +45,19 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
 }
 
 fn describe_broker_changes(machines: &[MachineFacts]) -> Vec<String> {
-    let mut kinds = Vec::<Vec<&MachineFacts>>::new();
+    let mut groups = Vec::<Vec<&MachineFacts>>::new();
     for machine in machines.iter().filter(|machine| machine.broker.is_some() && !machine.changes.is_empty()) {
-        match kinds.iter_mut().find(|kind| are_alike(kind[0], machine)) {
-            Some(kind) => kind.push(machine),
-            None => kinds.push(vec![machine]),
+        match groups.iter_mut().find(|group| are_alike(group[0], machine)) {
+            Some(group) => group.push(machine),
+            None => groups.push(vec![machine]),
         }
     }
 
     let mut lines = Vec::new();
-    for kind in kinds {
-        let all = BTreeSet::from_iter(kind.iter().filter_map(|machine| machine.broker));
+    for group in groups {
+        let all = BTreeSet::from_iter(group.iter().filter_map(|machine| machine.broker));
         lines.push(format!("what will change for {}:", name_brokers(&all)));
-        for (line, ids) in merge_changes(&kind) {
+        for (line, ids) in merge_changes(&group) {
             if ids == all {
                 lines.push(format!("  {line}"));
             } else {

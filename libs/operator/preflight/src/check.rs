@@ -27,11 +27,11 @@ const USUAL_CONTROLLER_IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(30
 /// What to check.
 #[derive(Debug, Clone, Default)]
 pub struct CheckRequest {
-    /// The cluster's ZooKeeper. Its file, if there is one, also describes the controllers.
+    /// The cluster's ZooKeeper. Its `config_file`, if there is one, also describes the controllers.
     pub zookeeper: ZooKeeperSource,
     /// A backup to check instead of the live ZooKeeper.
     pub backup_file: Option<PathBuf>,
-    /// With `zk2kraft.toml` its machines are inspected too.
+    /// The setup from `zk2kraft.toml`. If it is given, its machines are inspected too.
     pub setup: Option<MigrationSetup>,
     /// The brokers' `server.properties` on this machine.
     pub broker_configs: Vec<PathBuf>,
@@ -49,7 +49,7 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
     let (zookeeper, mut cluster) = request.gather().await?;
     let security = request.read_security()?;
     let is_live = request.backup_file.is_none();
-    let offsets = FirstReading::take(&cluster.facts, &security).await;
+    let open_transactions = FirstReading::take(&cluster.facts, &security).await;
     if is_live {
         cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
         cluster.facts.brokers.groups = read_groups(&cluster.facts, &security).await;
@@ -62,7 +62,7 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
     if is_live {
         confirm_differences(&zookeeper, request.setup.as_ref(), &mut cluster).await?;
     }
-    cluster.facts.transactions = offsets.confirm(&security).await;
+    cluster.facts.transactions = open_transactions.confirm(&security).await;
     let has_file = request.zookeeper.config_file.is_some();
     let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
     Ok(CheckResults { zookeeper, cluster, findings, changes, deferred })
@@ -72,7 +72,8 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
 /// brokers.
 ///
 /// # Errors
-/// This program or a secret can't be read. What is wrong with a machine is a fact.
+/// This program's own binary, or a secret, can't be read. A fault of a machine is recorded as a fact, and is not an
+/// error.
 async fn add_machines(
     setup: &MigrationSetup,
     security: &ChannelSecurity,
@@ -80,9 +81,9 @@ async fn add_machines(
 ) -> Result<(), Failure> {
     let (mut machines, brokers) = choose_platform(setup).inspect_all(security, facts).await?;
     let mut logs = Vec::new();
-    for (machine, found) in brokers {
+    for (machine, file_and_logs) in brokers {
         machines.push(machine);
-        if let Some((file, dirs)) = found {
+        if let Some((file, dirs)) = file_and_logs {
             facts.brokers.files.push(file);
             if !dirs.dirs.is_empty() {
                 logs.push(dirs);
@@ -98,7 +99,7 @@ async fn add_machines(
 }
 
 impl CheckRequest {
-    /// The cluster and the machines of `zk2kraft.toml`.
+    /// A request to check the cluster and the machines of `zk2kraft.toml`.
     ///
     /// # Errors
     /// Its ZooKeeper can't be reached, or has another cluster.
@@ -112,7 +113,7 @@ impl CheckRequest {
         self.setup.as_ref().is_some_and(|setup| setup.file.brokers.migration_mode)
     }
 
-    /// Only what ZooKeeper and the brokers say.
+    /// Gathers only what ZooKeeper and the brokers say, without inspecting any machine.
     pub(crate) async fn gather(&self) -> Result<(ZooKeeperTarget, ZooKeeperCluster), Failure> {
         let zookeeper = match &self.backup_file {
             Some(file) => backup::load_in_memory(file, &self.zookeeper)?,
@@ -164,7 +165,7 @@ impl CheckRequest {
     }
 }
 
-/// Findings that only say what the controllers' file lacks, and that `init` writes into it.
+/// The findings that only say that the controllers' file lacks something which `init` will write into it.
 const WRITTEN_BY_INIT: [Code; 7] = [
     Code::AuthorizerMissing,
     Code::ControlPlaneListener,
@@ -175,8 +176,8 @@ const WRITTEN_BY_INIT: [Code; 7] = [
     Code::ZnodesOpen,
 ];
 
-/// Without a controllers' file, nearly every cluster would be blocked by what that file lacks. Returns the other
-/// findings, and the codes of those.
+/// Defers the findings of [`WRITTEN_BY_INIT`] if there is no controllers' file yet, because they would block nearly
+/// every cluster. Returns the remaining findings, and the codes of the deferred ones.
 fn defer_file_findings(findings: Vec<Finding>, has_file: bool) -> (Vec<Finding>, BTreeSet<&'static str>) {
     let (kept, deferred): (_, Vec<_>) =
         findings.into_iter().partition(|finding| has_file || !WRITTEN_BY_INIT.contains(&finding.code));
@@ -193,7 +194,7 @@ pub struct CheckResults {
     pub findings: Vec<Finding>,
     /// What will change on the machines, as the lines of a diff.
     pub changes: Vec<String>,
-    /// What can't be judged until there is a controllers' file.
+    /// The codes of the findings that can't be judged until there is a controllers' file.
     pub deferred: BTreeSet<&'static str>,
 }
 

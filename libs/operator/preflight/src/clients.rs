@@ -1,4 +1,4 @@
-//! Asks the brokers for their groups, and words the inventory of the clients.
+//! Asks the brokers for their consumer groups, and formats the inventory of the clients.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,12 @@ use crate::broker_query::ask_at_any_listener;
 /// The most groups that one broker is asked to describe.
 const DESCRIBED_MAX: usize = 1000;
 
-/// How many rows of software and of groups the terminal gets. The plan has all.
+/// How many rows of software and of groups the terminal shows. The plan lists all of them.
 const SOFTWARE_SHOWN_MAX: usize = 30;
 const GROUPS_SHOWN_MAX: usize = 10;
 
-/// The groups of each running broker. One that has not shown its settings is not asked, because it has a finding already.
+/// The groups that each running broker coordinates. A broker whose settings could not be read is not asked, because
+/// there is already a finding for it.
 pub(crate) async fn read_groups(
     facts: &ClusterFacts,
     security: &ChannelSecurity,

@@ -1,4 +1,4 @@
-//! Writes the one file of a migration from what the cluster says of itself.
+//! The work of `init`: writes `zk2kraft.toml` from what the cluster says about itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +22,10 @@ use crate::ensemble::{list_members, replace_loopback};
 use crate::gather::{gather_from_brokers, read_dynamic_configs};
 use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, unusable_file};
 
-/// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
+/// The controllers' first port if a controller shares its machine with a broker, which may be using 9092.
 const FIRST_PORT_BESIDE_BROKER: u16 = 19090;
 
+/// The first controller's id, unless a broker has one of the ids that follow from it.
 const FIRST_ID: u16 = 3000;
 
 const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
@@ -40,7 +41,8 @@ pub struct SetupRequest {
     pub kafka: String,
     /// How to run a command as root on the machine `{host}`.
     pub reach: String,
-    /// In place of those four: the brokers' StatefulSet as `NAMESPACE/NAME`, and the new image.
+    /// On Kubernetes, instead of the four fields above: the brokers' StatefulSet as `NAMESPACE/NAME`, and the new
+    /// image.
     pub statefulset: Option<(String, String)>,
     /// The folder on all machines with the Java for the new release; by default one is looked for on each.
     pub java: Option<String>,
@@ -61,14 +63,15 @@ pub enum SetupOrigin {
     Brokers {
         /// The broker's file that was read, as `HOST:PATH`.
         config_location: String,
-        /// How many brokers have shown their settings.
+        /// How many brokers have answered the request for their settings.
         asked: usize,
         /// How many brokers run.
         running: usize,
     },
     /// From the copy on the controllers' machines, because a migration has begun and its folder was lost.
     Controllers {
-        /// Its lines that run a command, or open a file of this machine.
+        /// The lines of that copy that would run a command, or open a file on this machine. The operator must review
+        /// them.
         orders: Vec<String>,
     },
 }
@@ -95,8 +98,9 @@ impl WrittenSetup {
 
 /// Asks the cluster how it is set up, and writes `zk2kraft.toml` and its secrets into `folder`.
 ///
-/// Any client that may write to ZooKeeper can register a broker, and only the operator knows which machines are the
-/// cluster's. So `confirm_machines` gets the file with the brokers' machines before they are used, and where it has come from.
+/// Any client that may write to ZooKeeper can register a broker, and only the operator knows which machines belong to
+/// the cluster. So before the brokers' machines are contacted, `confirm_machines` is called with the file that lists
+/// them, and with that file's origin.
 ///
 /// # Errors
 /// The folder has that file already, the broker or ZooKeeper can't be read, or `confirm_machines` refuses.
@@ -120,7 +124,7 @@ pub async fn write_setup(
         request.reach = section.render_reach();
         request.controllers = section.list_controller_hosts();
         request.broker = pods.values().next().cloned().unwrap_or_default();
-        // The image will show the true folder.
+        // A placeholder, until the release's real folder is read from the image.
         request.kafka = "/".to_owned();
     }
 
@@ -130,7 +134,9 @@ pub async fn write_setup(
     let machine =
         BrokerMachine::read(RemoteMachine::new(&request.reach, &host)?, identity, request.broker_config.as_deref())
             .await?;
-    // With its own keys the folder is not lost: the operator wants a new file.
+    // If the controllers' machines have a saved setup, the operator's folder may have been lost, and is rebuilt from
+    // that. But if the folder still has the quorum's keys and the broker is on ZooKeeper, the operator just wants a new
+    // file.
     if (!folder.has_quorum() || machine.config.get("process.roles").is_some())
         && let Some(cluster) = machine.read_cluster_id().await
         && let Some(saved) = SavedSetup::find(&request.reach, &request.controllers, &cluster).await?
@@ -142,7 +148,7 @@ pub async fn write_setup(
         Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
             .next("name a broker that runs on ZooKeeper")
     })?;
-    let beside_broker = match (&request.zookeeper, &pods) {
+    let zookeeper_on_broker_host = match (&request.zookeeper, &pods) {
         (None, None) => replace_loopback(zookeeper, host.rsplit('@').next().unwrap_or(&host)),
         _ => None,
     };
@@ -152,7 +158,7 @@ pub async fn write_setup(
 
     let mut file = MigrationFile {
         cluster: String::new(),
-        zookeeper: request.zookeeper.or(beside_broker.clone()).unwrap_or_else(|| zookeeper.to_owned()),
+        zookeeper: request.zookeeper.or(zookeeper_on_broker_host.clone()).unwrap_or_else(|| zookeeper.to_owned()),
         reach: request.reach,
         restarts_by_operator: request.restarts_by_operator,
         accept: Default::default(),
@@ -205,14 +211,14 @@ pub async fn write_setup(
         Some(TargetRelease::Kafka4) => {}
     }
 
-    // The brokers are asked with what is known so far.
+    // Save a preliminary draft, so that ZooKeeper and the brokers can be contacted with what is known so far.
     let earlier = folder.read_secret_lines()?;
-    let mut first = draft.clone();
-    first.add_own_users(&earlier, generate_digits)?;
-    let missing = save(&first, &mut file, folder)?;
+    let mut preliminary = draft.clone();
+    preliminary.add_own_users(&earlier, generate_digits)?;
+    let missing = save(&preliminary, &mut file, folder)?;
     let mut zookeeper = open_zookeeper(&file, &missing, folder)?;
 
-    if beside_broker.is_some() {
+    if zookeeper_on_broker_host.is_some() {
         file.zookeeper = list_members(&zookeeper).await.map_err(|failure| {
             failure
                 .why(format!("the broker has ZooKeeper on its own machine, so it was looked for at {}", file.zookeeper))
@@ -274,7 +280,8 @@ pub async fn write_setup(
     Ok(WrittenSetup { file, origin, notes: [draft.settings.refusals(), &draft.notes].concat(), missing })
 }
 
-/// Some charts advertise a listener for clients outside Kubernetes, even if nothing opens its port. Returns a note for each.
+/// Removes the listeners that no pod can connect to, and returns a note for each. Some charts advertise a listener for
+/// clients outside Kubernetes even if nothing opens its port.
 async fn leave_out_closed_listeners(
     pods: &FoundStatefulSet,
     facts: &ClusterFacts,
@@ -297,8 +304,8 @@ async fn leave_out_closed_listeners(
     Ok(notes)
 }
 
-/// Has the controllers listen on all interfaces if one could not bind its own name. `check` names a machine that can't be
-/// read.
+/// Makes the controllers listen on all interfaces if one of their machines resolves its own name to the loopback
+/// interface, and returns a note about that. A machine that can't be read is skipped, because `check` reports it.
 async fn choose_listen_host(file: &mut MigrationFile) -> Option<String> {
     let hosts = ControllerHost::list_all(file).ok()?;
     let results = futures::future::join_all(hosts.iter().map(ControllerHost::has_name_on_loopback)).await;
@@ -309,7 +316,8 @@ async fn choose_listen_host(file: &mut MigrationFile) -> Option<String> {
     ))
 }
 
-/// Reads the broker `id` on its machine: the one with the first broker's file, or else the only one there.
+/// Finds the broker `id` on its machine: the process that uses the same file path as the first broker, or else the only
+/// broker there.
 async fn find_broker(file: &MigrationFile, id: i32, host: &str) -> Option<BrokerMachine> {
     for config in [Some(file.brokers.config.as_str()), None] {
         let reading =
@@ -327,8 +335,8 @@ async fn find_broker(file: &MigrationFile, id: i32, host: &str) -> Option<Broker
     None
 }
 
-/// Notes each broker whose file, user or service is not like the first one's, and returns what the operator should know.
-/// `check` names a machine that can't be read.
+/// Records in `file` each broker whose file, user or service differs from the first broker's, and returns notes for the
+/// operator. A machine that can't be read is skipped, because `check` reports it.
 async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
     let read = async |(id, host): (&i32, &String)| {
         let machine = find_broker(file, *id, host).await?;
@@ -349,17 +357,17 @@ async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
         }
     }
 
-    let (served, others): (Vec<_>, Vec<_>) =
+    let (with_service, without_service): (Vec<_>, Vec<_>) =
         brokers.hosts.keys().copied().partition(|id| brokers.service_of(NodeId(*id)).is_some());
     let mut notes = Vec::new();
-    if !others.is_empty() {
+    if !without_service.is_empty() {
         notes.push(format!(
             "no systemd service was found for {} ({}): add commands to {FILE_NAME}, as in docs/guides/machines.md",
-            counted(others.len(), "broker"),
-            diagnostics::ids(others.iter().copied())
+            counted(without_service.len(), "broker"),
+            diagnostics::ids(without_service.iter().copied())
         ));
     }
-    if let Some(id) = served.first()
+    if let Some(id) = with_service.first()
         && let Ok(host) = BrokerHost::read(file, NodeId(*id)).await
     {
         notes.push(describe_java(&host));
@@ -404,7 +412,8 @@ fn is_for_zookeeper(name: &str) -> bool {
     name.starts_with("zookeeper")
 }
 
-/// A file that the operator has supplied, or that was copied earlier, stays.
+/// Copies the CA certificates from the broker's truststores into each secret whose name `is_due` accepts. A secret that
+/// the operator has supplied, or that was copied earlier, is kept.
 async fn copy_authorities(
     machine: &BrokerMachine,
     draft: &mut ControllerDraft<'_>,
@@ -422,7 +431,7 @@ async fn copy_authorities(
     Ok(())
 }
 
-/// Writes the secrets of a draft, and puts its settings into `file`. Returns what is missing.
+/// Writes the secrets of a draft, and puts its settings into `file`. Returns the secrets that are still missing.
 fn save(
     draft: &ControllerDraft<'_>,
     file: &mut MigrationFile,
@@ -466,12 +475,12 @@ async fn ask_brokers(
     gather_from_brokers(zookeeper, &controllers, &security).await
 }
 
-/// The hosts that the brokers have registered. If any broker has accepted the controllers' login, those that have not
-/// are left to the operator.
+/// The host of each broker, from its registration in ZooKeeper. If any broker has accepted the controllers' login, only
+/// such brokers are trusted, and the operator must add the others.
 fn find_machines(facts: &ClusterFacts, listener: &str) -> BTreeMap<i32, String> {
     let asked = &facts.brokers.settings;
-    let believed = facts.zookeeper.registrations.iter().filter(|(id, _)| asked.is_empty() || asked.contains_key(id));
-    believed.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
+    let trusted = facts.zookeeper.registrations.iter().filter(|(id, _)| asked.is_empty() || asked.contains_key(id));
+    trusted.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
 }
 
 /// Chooses ids and ports that no broker has.

@@ -19,7 +19,8 @@ fn join(servers: impl Iterator<Item = ServerAddress>, chroot: &str) -> String {
     names.join(",") + chroot
 }
 
-/// The same servers as other machines reach them; `None` if they need no other names. `host` is the broker's machine.
+/// Replaces the loopback addresses in a connect string with `host`, the broker's machine, so that other machines can
+/// use it. Returns `None` if there is nothing to replace.
 pub(crate) fn replace_loopback(connect: &str, host: &str) -> Option<String> {
     let connect: ConnectString = connect.parse().ok()?;
     if is_loopback_address(host) || !connect.servers().iter().any(|server| is_loopback_address(&server.host)) {
@@ -32,8 +33,9 @@ pub(crate) fn replace_loopback(connect: &str, host: &str) -> Option<String> {
     Some(join(connect.servers().iter().map(rename), connect.chroot()))
 }
 
-/// Reads lines such as `server.1=zk1:2888:3888:participant;0.0.0.0:2181`. The port for clients may be missing, or not be the
-/// one with TLS, and then all members are taken to have that of the `known` server.
+/// Parses lines such as `server.1=zk1:2888:3888:participant;0.0.0.0:2181`. The listed client port may be missing, or
+/// may not be the one with TLS. So unless some member lists the port of the `known` server, that port is used for all
+/// members.
 fn parse_members(text: &str, known: &ServerAddress) -> Vec<ServerAddress> {
     let mut members = Vec::new();
     for (_, member) in text.lines().filter(|line| line.starts_with("server.")).filter_map(|line| line.split_once('=')) {
@@ -54,7 +56,8 @@ fn parse_members(text: &str, known: &ServerAddress) -> Vec<ServerAddress> {
     members.into_iter().map(|(host, port)| ServerAddress { host: host.to_owned(), port: choose_port(port) }).collect()
 }
 
-/// Asks ZooKeeper for its members, and returns a connect string with all of them. A single server lists none.
+/// Asks ZooKeeper for its members, and returns a connect string with all of them. A standalone server lists none, so
+/// its own address is kept.
 ///
 /// # Errors
 /// It can't be asked.

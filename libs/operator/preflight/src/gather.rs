@@ -49,7 +49,7 @@ pub struct ZooKeeperCluster {
 /// How long to wait for a connection to a listener.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How often the metadata is read if each reading has other problems.
+/// The most times that the metadata is read, if each reading finds different problems.
 const READINGS_MAX: usize = 5;
 
 /// The time that Kafka's controller gets to complete a change before the metadata is read again.
@@ -103,7 +103,8 @@ pub(crate) async fn gather_from_brokers(
     security: &ChannelSecurity,
 ) -> Result<ZooKeeperCluster, Failure> {
     let summary = inspect_cluster(zookeeper.connector.as_ref()).await?;
-    // The file may be a broker's, which has the flag off until its restart.
+    // The settings may come from a broker's file, in which the migration flag is off until its restart, so ignore the
+    // flag.
     let settings = ZkSettings { migration_enable: None, ..zookeeper.settings.clone() };
     let mut facts = gather_start_facts(&MetadataImage::empty(), &zookeeper.connector, &settings, controllers).await?;
     facts.zookeeper.alive = summary.alive.clone();
@@ -133,7 +134,7 @@ pub(crate) async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<
     let unread = |error| {
         Failure::failed("the brokers' dynamic configs can't be read").why(format!("{error}")).next(CHECK_CREDENTIALS)
     };
-    // It explains a wrong address, chroot or login.
+    // This is only called for its errors, which explain a wrong address, chroot or login.
     inspect_cluster(zookeeper.connector.as_ref()).await?;
     let session = zookeeper.connector.connect().await?;
     let mut all = Vec::new();
@@ -151,8 +152,8 @@ pub(crate) async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<
     Ok(all)
 }
 
-/// Asks at the listener that the controllers will use. If none is chosen yet it tries each, because some may treat them
-/// as anonymous.
+/// Asks a broker for its settings, at the listener that the controllers will use. If none is `chosen` yet, it tries
+/// each listener, because some may treat us as anonymous and deny the request.
 async fn ask_for_settings(
     id: NodeId,
     broker: &BrokerPresence,
@@ -175,8 +176,8 @@ async fn ask_for_settings(
 fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFacts) -> ZkStore {
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
     let mut options = ZkStoreOptions::new(quorum, [].into());
-    // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth
-    // knowing.
+    // With such an old protocol the topics have no ids yet. The cluster is refused for its protocol or its release
+    // anyway, but derived ids let the import go on, so that the operator learns the other findings too.
     options.derives_topic_ids =
         facts.brokers.protocols.values().any(|protocol| *protocol < ProtocolVersion::OLDEST_SUPPORTED);
     options.metadata_version = facts.controllers.metadata_version;
@@ -186,7 +187,7 @@ fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFact
     ZkStore::new(Arc::clone(&zookeeper.connector), options)
 }
 
-/// The metadata once more, or else the znodes that can't be copied.
+/// Reads the metadata again. Returns its image, or else the znodes that can't be copied.
 pub(crate) async fn read_image(
     zookeeper: &ZooKeeperTarget,
     cluster_id: &str,
@@ -195,7 +196,7 @@ pub(crate) async fn read_image(
     load_image(&open_store(zookeeper, cluster_id, facts), facts).await
 }
 
-/// Reads the metadata as the copy would.
+/// Reads the metadata in the same way as the takeover's copy will, and adds the result to `facts`.
 async fn import_metadata(
     zookeeper: &ZooKeeperTarget,
     cluster_id: &str,
@@ -214,7 +215,7 @@ async fn import_metadata(
     Ok(())
 }
 
-/// The brokers that have replicas of each topic. One whose znode can't be read is left out.
+/// The brokers that have replicas of each topic. A topic whose znode can't be read is left out.
 async fn read_replicas(
     zookeeper: &ZooKeeperTarget,
     topics: &BTreeSet<String>,
@@ -240,10 +241,10 @@ async fn read_replicas(
     Ok(replicas)
 }
 
-/// The image, or else the znodes that can't be copied.
+/// Returns the image of the metadata, or else the znodes that can't be copied.
 ///
-/// Kafka's controller needs several writes for one change. For example, a new partition has no state for a moment, like one
-/// that has lost it. So a problem counts when two readings in a row have it.
+/// Kafka's controller needs several writes for one change. For example, a new partition has no state znode for a
+/// moment, and looks like one that has lost it. So a problem only counts if two readings in a row find it.
 async fn load_image(
     store: &ZkStore,
     facts: &ClusterFacts,
@@ -292,12 +293,13 @@ async fn load_image_once(
 /// The other users of this ZooKeeper: znodes that are not Kafka's, and groups of consumers before 0.9.
 async fn find_other_users(zookeeper: &ZooKeeperTarget) -> Result<(Vec<String>, Vec<String>), Failure> {
     let [at_root, old_consumers] = list_children(zookeeper.connector.as_ref(), ["/", "/consumers"]).await?;
-    let own =
+    let is_expected =
         |name: &String| name == "zookeeper" || path::ROOTS.iter().any(|root| root.trim_start_matches('/') == name);
-    Ok((at_root.into_iter().filter(|name| !own(name)).map(|name| format!("/{name}")).collect(), old_consumers))
+    Ok((at_root.into_iter().filter(|name| !is_expected(name)).map(|name| format!("/{name}")).collect(), old_consumers))
 }
 
-/// A znode that is missing counts as empty, and so does one that the cluster's user may not read.
+/// The children of each path. A znode that is missing counts as empty, and so does one that the cluster's user may not
+/// read.
 async fn list_children<const N: usize>(
     connector: &dyn ZkConnector,
     paths: [&str; N],
@@ -316,17 +318,17 @@ async fn list_children<const N: usize>(
 /// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
 pub(crate) async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
     let mut client = zookeeper.settings.client.clone();
-    let own = zookeeper.settings.client.connect.chroot();
-    if own.is_empty() {
+    let chroot = zookeeper.settings.client.connect.chroot();
+    if chroot.is_empty() {
         return Ok(Vec::new());
     }
     client.connect = client.connect.with_chroot("")?;
     let [names] = list_children(&*client.connector()?, ["/"]).await?;
-    // Every ZooKeeper has `/zookeeper`.
-    Ok(names.into_iter().filter(|name| name != "zookeeper" && own.split('/').nth(1) != Some(name)).collect())
+    // Leave out `/zookeeper`, which every ZooKeeper has, and the first component of the chroot.
+    Ok(names.into_iter().filter(|name| name != "zookeeper" && chroot.split('/').nth(1) != Some(name)).collect())
 }
 
-/// Asks each broker, at the first of its listeners that answers.
+/// Asks each broker for its release, at the first of its listeners that answers.
 async fn ask_releases(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId, BrokerRelease)> {
     let mut asking = JoinSet::new();
     for (id, broker) in brokers {
@@ -344,7 +346,7 @@ async fn ask_releases(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId
     asking.join_all().await.into_iter().flatten().collect()
 }
 
-/// The listeners that can't be connected to.
+/// The listeners that can't be connected to, each as its broker, its address and the reason.
 async fn find_unreachable(
     brokers: &BTreeMap<NodeId, BrokerPresence>,
     security: &ChannelSecurity,

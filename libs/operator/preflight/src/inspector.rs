@@ -1,4 +1,4 @@
-//! ZooKeeper and the brokers' listeners, as the operator's machine reaches them.
+//! Implements the stages' port to ZooKeeper and the brokers' listeners, which are read from the operator's machine.
 
 use async_trait::async_trait;
 use checks::{CheckOccasion, ControllerRoleHolder, MarkerState, check, group_findings};
@@ -53,13 +53,13 @@ impl ClusterInspector for SetupInspector<'_> {
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
         let facts = CheckRequest::of_setup(self.setup).await?.gather().await?.1.facts;
         let brokers = &facts.brokers;
-        let found = check(CheckOccasion::Report, &facts);
+        let findings = check(CheckOccasion::Report, &facts);
 
         let mut health = ZooKeeperHealth::default();
         if facts.image.is_none() {
             health.obstacles.push(HealthObstacle::MetadataUnreadable);
         }
-        for group in group_findings(&found) {
+        for group in group_findings(&findings) {
             let finding = FindingSummary {
                 code: group.code,
                 subjects: group.describe_subjects(),
@@ -87,12 +87,12 @@ impl ClusterInspector for SetupInspector<'_> {
     }
 
     async fn check(&self) -> Result<CheckOutcome, Failure> {
-        let examined = check_cluster(&CheckRequest::of_setup(self.setup).await?).await?;
-        let worded = CheckSummary::of(&examined);
+        let results = check_cluster(&CheckRequest::of_setup(self.setup).await?).await?;
+        let worded = CheckSummary::of(&results);
         Ok(CheckOutcome {
             summary: worded.refuse_blockers().map(|()| worded.summary.clone()),
-            lines: [worded.lines, save_remedies(&examined.findings)].concat(),
-            is_large: examined.is_large(),
+            lines: [worded.lines, save_remedies(&results.findings)].concat(),
+            is_large: results.is_large(),
         })
     }
 

@@ -22,21 +22,22 @@ pub(crate) fn compare_log_directories(
 }
 
 pub(crate) fn check_log_directories(logs: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> LogDirectoryFacts {
-    let judged = check_brokers(logs, image, cluster_id);
+    let checked = check_brokers(logs, image, cluster_id);
     LogDirectoryFacts {
-        problems: judged.problems,
-        without_topic_id: judged
+        problems: checked.problems,
+        without_topic_id: checked
             .without_topic_id
             .iter()
             .map(|missing| missing.dir.join(&missing.replica).display().to_string())
             .collect(),
-        strays: judged.stray_brokers.into_iter().zip(judged.strays).collect(),
-        lost_topics: judged.lost_topics,
+        strays: checked.stray_brokers.into_iter().zip(checked.strays).collect(),
+        lost_topics: checked.lost_topics,
         ..LogDirectoryFacts::default()
     }
 }
 
-/// The log directories in brokers' files, as far as they are on this machine, with what can't be read.
+/// Reads the log directories that the brokers' files name, if they are on this machine. Also returns those that can't
+/// be read, each as the file's name and the reason.
 fn read_log_directories(files: &[BrokerFile]) -> (Vec<BrokerLogs>, Vec<(String, String)>) {
     let mut all = Vec::new();
     let mut unreadable = Vec::new();
@@ -45,9 +46,10 @@ fn read_log_directories(files: &[BrokerFile]) -> (Vec<BrokerLogs>, Vec<(String, 
         let mut dirs = Vec::new();
         for path in config.log_dirs().into_iter().filter(|path| path.exists()) {
             match BrokerDir::inspect(&path) {
-                // The file belongs to a broker on another machine, with the same paths.
+                // Skip another broker's directory: the file is for a broker on another machine, which uses the same
+                // paths.
                 Ok(dir) if dir.properties.as_ref().is_some_and(|(_, properties)| properties.node_id != id) => {}
-                // A running broker is not a problem before a migration.
+                // Ignore the lock on the directory, because a running broker is not a problem before a migration.
                 Ok(dir) => dirs.push(BrokerDir { held_by: None, ..dir }),
                 Err(error) => unreadable.push((file.clone(), format!("{}: {error}", path.display()))),
             }

@@ -1,5 +1,5 @@
-//! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to
-//! try their ports, and it is deleted as soon as it runs.
+//! Inspects the machines of `zk2kraft.toml`. The only change is a temporary copy of this program on each controller's
+//! machine. It listens on the controller's ports so that they can be tested, and is deleted as soon as it runs.
 
 use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use deployment::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
@@ -18,6 +18,7 @@ use metadata_core::id::NodeId;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::broker_file::select_migration_settings;
 
+/// Returns the facts about the controllers' machines, and those about the brokers'.
 pub(crate) async fn inspect_machines(
     setup: &MigrationSetup,
     security: &ChannelSecurity,
@@ -25,6 +26,7 @@ pub(crate) async fn inspect_machines(
 ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
     let hosts = ControllerHost::list_all(&setup.file)?;
     let program = OwnProgram::read()?;
+    // A controller that is running already listens on its ports.
     let listen = async |host: &ControllerHost<'_>| match host.read_state().await?.status {
         Some(_) => Ok(()),
         None => host.listen(&program).await,
@@ -35,29 +37,31 @@ pub(crate) async fn inspect_machines(
         listening().flat_map(|host| names.iter().map(|name| setup.file.advertised_address(name, host.id))).collect()
     };
 
-    let own = setup.file.controllers.listener.as_str();
+    // The addresses that each broker must be able to reach.
+    let controller_listener = setup.file.controllers.listener.as_str();
     let is_for_brokers = |name: &&str| {
         let mut for_controller =
             facts.brokers.settings.values().flat_map(|settings| settings.listeners_for_controller());
         *name == setup.file.brokers.inter_broker_listener || for_controller.any(|listener| listener == *name)
     };
     let relays = setup.file.relays().map(|(name, _)| name.as_str()).filter(is_for_brokers);
-    let mut names_for_brokers = vec![own];
+    let mut names_for_brokers = vec![controller_listener];
     names_for_brokers.extend(relays);
     let for_brokers = addresses(&names_for_brokers);
 
+    // The addresses that each controller must be able to reach.
     let relayed = facts
         .zookeeper
         .registrations
         .values()
         .flat_map(|broker| &broker.endpoints)
         .filter(|(name, _)| setup.file.brokers.listeners.contains_key(*name));
-    let mut for_controllers = addresses(&[QUORUM, own]);
+    let mut for_controllers = addresses(&[QUORUM, controller_listener]);
     for_controllers.extend(relayed.map(|(_, listener)| listener.to_string()));
     let servers = setup.file.zookeeper_servers();
     for_controllers.extend(servers.iter().cloned());
 
-    // While a certificate is missing there is no such file, and that has its own finding.
+    // The file for Kafka's controller can't be derived while a certificate is missing, which has a finding of its own.
     let kafkas_file = |id| setup.derive_kafka_file(id).ok();
     let inspect = async |(host, listener): (&ControllerHost<'_>, &Result<_, Failure>)| match listener {
         Ok(_) => {
@@ -124,11 +128,12 @@ impl BrokerInspection<'_> {
         let listener = &self.setup.file.brokers.inter_broker_listener;
         machine.faults.extend(find_changed_settings(id, host.config(), listener, self.facts, self.security).await);
 
-        // The machine's own findings name a leftover log, with its remedy.
+        // A leftover metadata log is already among the machine's own findings, with its remedy, so don't report it
+        // twice.
         for dir in &mut dirs {
             dir.has_metadata_log = false;
         }
-        // ZooKeeper may have generated the id.
+        // The file may lack `broker.id`, if the broker has generated its id through ZooKeeper.
         let config = host.config().clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
         (machine, Some((BrokerFile { name: host.config_location(), config }, BrokerLogs { id, dirs })))
     }

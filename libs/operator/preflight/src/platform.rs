@@ -25,10 +25,10 @@ pub struct MigrationRemains {
     pub warnings: Vec<String>,
 }
 
-/// What a check reads from the places where brokers and controllers run.
+/// What a check reads from the machines or pods on which the brokers and controllers run.
 #[async_trait(?Send)]
 pub(crate) trait BrokerPlatform {
-    /// The facts of the controllers' places, and those of the brokers'.
+    /// Returns the facts about the controllers' machines or pods, and those about the brokers'.
     async fn inspect_all(
         &self,
         security: &ChannelSecurity,

@@ -1,5 +1,5 @@
-//! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
-//! ZooKeeper any more.
+//! Checks what is left to do in a migration that is under way or over. It needs only the controllers' log, so it also
+//! works once ZooKeeper is gone.
 
 use checks::{BrokerMode, CheckOccasion, ClusterFacts, FactSource, Finding, check};
 use control_protocol::roll::{RollPlace, RollQuestion};
@@ -24,9 +24,9 @@ pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) 
         facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
     }
     facts.gathered.extend([FactSource::Metadata, FactSource::Settings]);
-    let mut found = check(CheckOccasion::Report, &facts);
-    found.retain(|finding| !is_finalized || CODES_AFTER_FINALIZATION.contains(&finding.code));
-    found
+    let mut findings = check(CheckOccasion::Report, &facts);
+    findings.retain(|finding| !is_finalized || CODES_AFTER_FINALIZATION.contains(&finding.code));
+    findings
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::gather::list_znodes_outside_chroot;
 use crate::platform::{MigrationRemains, choose_platform};
 use crate::zookeeper_clients::add_connected_clients;
 
-/// Inspects the places where the brokers run, and ZooKeeper if it still does.
+/// Inspects the brokers' machines or pods, and ZooKeeper if it is still running.
 ///
 /// # Errors
 /// A broker's machine can't be read.

@@ -25,7 +25,7 @@ pub struct DirectoryConversion {
     pub is_done: bool,
     /// Whether it has no `meta.properties` yet, because no broker has used it.
     pub is_new: bool,
-    /// How many replicas lie in it.
+    /// How many replicas it holds.
     pub replicas: usize,
 }
 
@@ -49,9 +49,9 @@ pub struct CheckedBrokers {
     pub notes: Vec<String>,
     /// Replicas that the metadata does not have: Kafka sets them aside when it starts.
     pub strays: Vec<String>,
-    /// The broker of each of these.
+    /// The broker of each entry in `strays`, in the same order.
     pub stray_brokers: Vec<NodeId>,
-    /// The topics of these replicas of which the metadata has nothing at all.
+    /// The topics of those strays that are missing from the metadata altogether.
     pub lost_topics: BTreeSet<String>,
     /// Replicas whose `partition.metadata` is missing, so that Kafka in KRaft mode would set them aside, and go on with empty ones.
     pub without_topic_id: Vec<TopicIdToWrite>,
@@ -63,32 +63,32 @@ pub struct CheckedBrokers {
 
 /// Compares log directories with the metadata.
 pub fn check_brokers(brokers: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> CheckedBrokers {
-    let mut judged = CheckedBrokers::default();
+    let mut checked = CheckedBrokers::default();
     let mut ids = BTreeMap::new();
     for broker in brokers {
         for dir in &broker.dirs {
-            judged.check_directory(broker, dir, cluster_id, image, &mut ids);
+            checked.check_directory(broker, dir, cluster_id, image, &mut ids);
         }
-        judged.check_missing_logs(broker, image);
+        checked.check_missing_logs(broker, image);
     }
-    let named: BTreeSet<NodeId> = brokers.iter().map(|broker| broker.id).collect();
+    let given: BTreeSet<NodeId> = brokers.iter().map(|broker| broker.id).collect();
     let replicas = image.topics().all_partitions().flat_map(|(_, partition)| partition.replicas.iter().copied());
-    let unnamed: BTreeSet<NodeId> = replicas.filter(|id| !named.contains(id)).collect();
+    let unnamed: BTreeSet<NodeId> = replicas.filter(|id| !given.contains(id)).collect();
     if !unnamed.is_empty() {
         let list = unnamed.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-        judged.notes.push(format!("these brokers have replicas, but none of their log directories was named: {list}"));
+        checked.notes.push(format!("these brokers have replicas, but none of their log directories was named: {list}"));
     }
-    judged
+    checked
 }
 
-/// The ids that topics have in these log directories, where all agree.
+/// The id of each topic in these log directories. A topic whose replicas disagree about its id is left out.
 pub fn known_topic_ids(brokers: &[BrokerLogs]) -> BTreeMap<String, TopicId> {
-    let mut found: BTreeMap<&str, BTreeSet<TopicId>> = BTreeMap::new();
+    let mut ids_by_topic: BTreeMap<&str, BTreeSet<TopicId>> = BTreeMap::new();
     for replica in brokers.iter().flat_map(|broker| &broker.dirs).flat_map(|dir| &dir.replicas) {
-        found.entry(&replica.topic).or_default().extend(replica.topic_id);
+        ids_by_topic.entry(&replica.topic).or_default().extend(replica.topic_id);
     }
     let only = |ids: BTreeSet<TopicId>| if ids.len() == 1 { ids.into_iter().next() } else { None };
-    found.into_iter().filter_map(|(topic, ids)| Some((topic.to_owned(), only(ids)?))).collect()
+    ids_by_topic.into_iter().filter_map(|(topic, ids)| Some((topic.to_owned(), only(ids)?))).collect()
 }
 
 impl CheckedBrokers {
@@ -168,9 +168,9 @@ impl CheckedBrokers {
         let broker = logs.id;
         for replica in &dir.replicas {
             let name = replica.name();
-            let known = image.topics().id(&replica.topic);
+            let metadata_id = image.topics().id(&replica.topic);
             if let Some(in_log) = replica.topic_id
-                && let Some(in_metadata) = known
+                && let Some(in_metadata) = metadata_id
                 && in_log != in_metadata
             {
                 self.check_other_id(logs, replica, &format!("{path}/{name}"), (in_log, in_metadata), image);
@@ -181,10 +181,10 @@ impl CheckedBrokers {
                 let partition = image.topics().partition(*topic_id, replica.partition);
                 partition.is_some_and(|partition| partition.replicas.contains(&broker))
             };
-            let Some(topic_id) = known.filter(is_assigned) else {
+            let Some(topic_id) = metadata_id.filter(is_assigned) else {
                 self.strays.push(format!("{path}/{name}"));
                 self.stray_brokers.push(broker);
-                if known.is_none() {
+                if metadata_id.is_none() {
                     self.lost_topics.insert(replica.topic.clone());
                 }
                 continue;
@@ -205,8 +205,8 @@ impl CheckedBrokers {
         }
     }
 
-    /// Judges a log that has another topic id than the topic of that name: it is left from an earlier topic, or is this
-    /// topic's only log.
+    /// Handles a log whose topic id differs from that of the topic with the same name in the metadata. Either it is
+    /// left over from an earlier topic, or it is this topic's only log on the broker, and the id in ZooKeeper is wrong.
     fn check_other_id(
         &mut self,
         logs: &BrokerLogs,
@@ -228,7 +228,7 @@ impl CheckedBrokers {
             ));
             return;
         }
-        // The log exists, under the wrong id.
+        // The log exists, although under another id, so `check_missing_logs` must not report it as well.
         self.replica_directories.insert((in_metadata, replica.partition, logs.id), DirectoryId::UNASSIGNED);
         let problem = format!(
             "{} has id {in_metadata}, but the brokers keep its messages under id {in_log}: set \"topic_id\" in that znode to \
@@ -240,7 +240,8 @@ impl CheckedBrokers {
         }
     }
 
-    /// An in-sync replica without a log has lost its messages, or lies in a directory that was not named.
+    /// Reports each in-sync replica that has no log: it has lost its messages, or is in a directory that the operator
+    /// did not name.
     fn check_missing_logs(&mut self, broker: &BrokerLogs, image: &MetadataImage) {
         for (key, partition) in image.topics().all_partitions() {
             if partition.isr.contains(&broker.id)

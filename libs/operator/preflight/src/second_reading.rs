@@ -1,5 +1,6 @@
-//! The metadata is read before the brokers' disks, so a topic that is created in between looks like one that ZooKeeper has lost. A
-//! difference between the two counts only if both, read once more, show it again.
+//! Reads the metadata and the brokers' disks a second time, if they differ. The metadata is read before the disks, so a
+//! topic that is created in between looks like one that ZooKeeper has lost. A difference only counts if the second
+//! reading shows it again.
 
 use checks::ClusterFacts;
 use deployment::restart::disks::BrokerLogs;
@@ -15,10 +16,11 @@ use crate::gather::read_image;
 use crate::log_directories::{check_log_directories, compare_log_directories};
 use crate::platform::choose_platform;
 
-/// Without a `setup` the log directories are on this machine.
+/// Keeps only the differences that a second reading confirms. Without a `setup` the log directories are on this
+/// machine.
 ///
 /// # Errors
-/// ZooKeeper can't be read, or a machine that has just answered.
+/// ZooKeeper or a broker's machine can't be read this time.
 pub(crate) async fn confirm_differences(
     zookeeper: &ZooKeeperTarget,
     setup: Option<&MigrationSetup>,
@@ -45,15 +47,16 @@ async fn list_on_machines(setup: &MigrationSetup, facts: &ClusterFacts) -> Resul
     let platform = choose_platform(setup);
     let list = async |id| -> Result<_, Failure> {
         let dirs = platform.list_log_directories(id).await?;
-        // The machine's own findings name a leftover log.
+        // A leftover metadata log is already among the machine's own findings.
         Ok(BrokerLogs { id, dirs: dirs.into_iter().map(|dir| BrokerDir { has_metadata_log: false, ..dir }).collect() })
     };
-    let seen = facts
+    let inspected = facts
         .machines
         .iter()
         .filter_map(|machine| machine.broker)
         .filter(|id| facts.brokers.files.iter().any(|file| file.config.id() == Some(*id)));
-    let mut logs: Vec<BrokerLogs> = stream::iter(seen.map(list)).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
+    let mut logs: Vec<BrokerLogs> =
+        stream::iter(inspected.map(list)).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
     logs.retain(|broker| !broker.dirs.is_empty());
     Ok(logs)
 }

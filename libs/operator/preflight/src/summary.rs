@@ -15,7 +15,7 @@ const SHOWN_MAX: usize = 10;
 pub struct CheckSummary {
     /// The findings that need a decision, each cause once.
     pub lines: Vec<String>,
-    /// How many notes those leave out.
+    /// How many notes are left out of `lines`.
     pub notes: usize,
     /// The cluster, and how many findings there are.
     pub summary: String,
@@ -84,7 +84,7 @@ pub fn save_remedies(findings: &[Finding]) -> Vec<String> {
     files.into_iter().filter_map(|(path, text)| Some(format!("WARNING: {}", save(path, text).err()?))).collect()
 }
 
-/// What the summary has to add if it does not hold for all brokers.
+/// What the summary must add if some brokers could not be asked for their settings.
 fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. }: &BrokerFacts) -> Option<String> {
     if not_asked.is_empty() {
         return None;
@@ -103,7 +103,7 @@ pub fn summarize_by_severity(groups: &[FindingGroup<'_>]) -> String {
     counted.join(", ")
 }
 
-/// The text of each group, but for at most [`SHOWN_MAX`] of each code.
+/// The text of the groups, at most [`SHOWN_MAX`] for each code.
 fn format_finding_groups(groups: &[FindingGroup<'_>]) -> Vec<String> {
     let mut lines = Vec::new();
     for of_code in groups.chunk_by(|one, next| one.code == next.code) {

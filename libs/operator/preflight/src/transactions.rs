@@ -1,4 +1,4 @@
-//! Looks for transactions that hang, by offsets alone, because Kafka 2.8 can't list its transactions.
+//! Finds hanging transactions by their offsets alone, because Kafka 2.8 can't list its transactions.
 //!
 //! The first reading finds the partitions with an open transaction. The second one comes after the rest of the check, and
 //! keeps those in which the same transaction is still open, and is old.
@@ -19,14 +19,14 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::broker_query::{ask_at_any_listener, limit_time};
 
-/// The least time between the readings if a transaction looks old. Producers may set old timestamps themselves, as Kafka
-/// Streams does, and then only the offset shows that their transactions end.
+/// The minimum time between the two readings if a transaction looks old. Producers may set old timestamps themselves,
+/// as Kafka Streams does, and then only a moving offset shows that their transactions do end.
 const READINGS_APART: Duration = Duration::from_secs(10);
 
 /// The offsets at which open transactions begin.
 type OpenTransactions = BTreeMap<PartitionName, i64>;
 
-/// What the leaders have shown at first.
+/// What the partitions' leaders have reported in the first reading.
 pub(crate) struct FirstReading {
     ended_at: Instant,
     leaders: Vec<(NodeId, Result<LeaderReading, ChannelError>)>,
@@ -41,7 +41,8 @@ struct LeaderReading {
 }
 
 impl FirstReading {
-    /// Asks the brokers that have shown their settings. The others have a finding already.
+    /// Takes the first reading. Brokers whose settings could not be read are skipped, because there is already a
+    /// finding for them.
     pub(crate) async fn take(facts: &ClusterFacts, security: &ChannelSecurity) -> Self {
         let reading = list_partitions_by_leader(facts).into_iter().map(async |(id, partitions)| {
             (
@@ -94,7 +95,8 @@ async fn read_leader(
     partitions: &PartitionsByTopic,
 ) -> Result<LeaderReading, ChannelError> {
     let mut broker = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
-    // In this order, a message that arrives in between does not look like an open transaction.
+    // The high watermarks are read first, so that a message that arrives in between does not look like an open
+    // transaction.
     let high_watermarks = list_offsets(&mut broker, partitions, OffsetKind::HighWatermark).await?;
     let last_stable = list_offsets(&mut broker, partitions, OffsetKind::LastStable).await?;
     let mut reading = LeaderReading {
@@ -116,6 +118,7 @@ async fn read_leader(
     Ok(reading)
 }
 
+/// The transactions of the first reading that are old, and still open at `not_before`.
 async fn find_stuck(
     first: &LeaderReading,
     security: &ChannelSecurity,
@@ -129,7 +132,7 @@ async fn find_stuck(
     let recently = TimestampMs::from(first.read_at - OPEN_TRANSACTION_AGE).0;
     let first_recent = ask_about(&mut broker, &open, OffsetKind::FirstSince(recently)).await?;
     keep_old(&mut open, &first_recent);
-    // Usually they have all ended by now, so that there is no need to wait.
+    // Check once right away, because they have usually all ended by now, and then there is no need to wait.
     for at in [Instant::now(), not_before] {
         if open.is_empty() {
             break;
@@ -141,12 +144,14 @@ async fn find_stuck(
     Ok(open)
 }
 
-/// A transaction is old if every recent message, if there is any, comes after its first one.
+/// Keeps the old transactions: those that began before their partition's first recent message, or whose partition has
+/// none.
 fn keep_old(open: &mut OpenTransactions, first_recent: &ListedOffsets) {
     open.retain(|name, start| offset_of(first_recent, name).is_none_or(|recent| recent > *start));
 }
 
-/// A partition without an answer stays, because its transaction was not seen to end.
+/// Keeps the transactions whose last stable offset has not moved. A partition without an answer stays, because its
+/// transaction was not seen to end.
 fn keep_unmoved(open: &mut OpenTransactions, last_stable: &ListedOffsets) {
     open.retain(|name, start| offset_of(last_stable, name).is_none_or(|now| now == *start));
 }

@@ -22,7 +22,7 @@ pub struct ZooKeeperSource {
     pub connect: Option<ConnectString>,
     /// A controller's file, or any other with Kafka's settings for ZooKeeper.
     pub config_file: Option<PathBuf>,
-    /// The way to ZooKeeper and to the brokers, if that is through a container.
+    /// The tunnel to ZooKeeper and the brokers, if they are reached through a container.
     pub tunnel: Option<ContainerTunnel>,
 }
 
@@ -62,7 +62,7 @@ impl ZooKeeperSource {
         Ok(source)
     }
 
-    /// Only a file, which names the ZooKeeper.
+    /// The ZooKeeper that this file names.
     pub fn in_file(path: PathBuf) -> Self {
         Self { config_file: Some(path), ..Self::default() }
     }
@@ -137,7 +137,8 @@ impl ZooKeeperSource {
         self.connect(self.read_settings()?.ok_or_else(missing_zookeeper_failure)?)
     }
 
-    /// A ZooKeeper with TLS is reached directly, because its certificate does not name the loopback interface.
+    /// Connects through the tunnel if there is one. A ZooKeeper with TLS is always reached directly, because the tunnel
+    /// ends at the loopback interface, which its certificate does not name.
     fn connect(&self, mut settings: ZkSettings) -> Result<ZooKeeperTarget, Failure> {
         if settings.client.tls.is_none()
             && let Some(tunnel) = &self.tunnel
@@ -148,7 +149,7 @@ impl ZooKeeperSource {
         ZooKeeperTarget::new(settings)
     }
 
-    /// The same connections to brokers, through the tunnel if there is one.
+    /// Routes the connections to brokers through the tunnel, if there is one.
     pub(crate) fn route(&self, security: ChannelSecurity) -> ChannelSecurity {
         match &self.tunnel {
             Some(tunnel) => security.over(Arc::new(tunnel.clone())),

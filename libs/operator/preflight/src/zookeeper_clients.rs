@@ -12,15 +12,16 @@ use tokio::time::{sleep, timeout};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 4 << 20;
 
-/// A health check is connected only for a moment, and so is a session of ours that has just been closed.
+/// A count above zero is confirmed after this pause, because it may include a health check, or a session of ours that
+/// has just been closed.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
-/// What one server says of its clients, without the connection that asks.
+/// What one server says about its clients, not counting the connection over which we ask.
 #[derive(Debug, PartialEq, Eq)]
 enum ConnectedClients {
     /// Their addresses.
     Listed(BTreeSet<String>),
-    /// It allows `srvr`, as every server does by default, but not `cons`.
+    /// Only their number, because the server allows `srvr`, as every server does by default, but not `cons`.
     Counted(u64),
     Unknown,
 }
@@ -40,6 +41,7 @@ fn parse_connections(answer: &str) -> Option<BTreeSet<String>> {
 
 fn parse_count(answer: &str) -> Option<u64> {
     let count: u64 = answer.lines().find_map(|line| line.strip_prefix("Connections: "))?.trim().parse().ok()?;
+    // Our own connection is counted too.
     Some(count.saturating_sub(1))
 }
 
@@ -66,7 +68,8 @@ async fn ask_server(network: &dyn NetworkTransport, server: &str) -> ConnectedCl
     }
 }
 
-/// Adds the clients of each server in `zk2kraft.toml`. No session of this process may be open.
+/// Adds the clients of each ZooKeeper server in `zk2kraft.toml`. This process must have no open session, or it would be
+/// listed too.
 pub(crate) async fn add_connected_clients(file: &MigrationFile, search: &mut HoldSearch) {
     let network: Box<dyn NetworkTransport> = match file.open_tunnel() {
         Ok(Some(tunnel)) => Box::new(tunnel),

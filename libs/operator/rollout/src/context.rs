@@ -1,4 +1,4 @@
-//! What all stages work with.
+//! [`Rollout`], the context that all stages share: the options of a run, and its ports.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -18,13 +18,13 @@ use crate::port::{
 use crate::shown_verdicts::ShownVerdicts;
 use crate::waits::WaitTracker;
 
-/// How many machines are asked at the same time. Each takes up to four of the 1,024 files that a process may usually
-/// open.
+/// How many machines are contacted at the same time. Each needs up to four file descriptors, and a process is usually
+/// limited to 1,024.
 pub const PARALLEL_MACHINES_MAX: usize = 128;
 /// How many requests the active controller gets at the same time. Each is a login to the same machine.
 const PARALLEL_REQUESTS_MAX: usize = 8;
 
-/// Which cluster goes where, and by which way.
+/// Which cluster is migrated, to which release, and by which method.
 #[derive(Debug, Clone, Default)]
 pub struct MigrationRoute {
     /// The cluster's id.
@@ -33,7 +33,8 @@ pub struct MigrationRoute {
     pub release: String,
     /// Whether the brokers get migration settings first, as KIP-866 describes it.
     pub uses_migration_mode: bool,
-    /// Whether each change of a machine ends the run, and is made by the operator before the next one.
+    /// Whether the operator changes the machines. A run then ends at each change, and the operator makes it before the
+    /// next run.
     pub has_restarts_by_operator: bool,
 }
 
@@ -95,15 +96,15 @@ pub struct Rollout<'a> {
     pub(crate) leader: TimedPort<'a, dyn ActiveController + 'a>,
     pub(crate) cluster: TimedPort<'a, dyn ClusterInspector + 'a>,
     pub(crate) console: &'a dyn OperatorConsole,
-    /// The last check that the cluster has passed in this run, until a restart makes it outdated. A check takes
-    /// minutes.
+    /// Caches the last check that the cluster has passed in this run, because a check takes minutes. A restart clears
+    /// it.
     passed_check: RefCell<Option<CheckOutcome>>,
     restarted: RefCell<Vec<NodeId>>,
     pub(crate) verdicts: RefCell<ShownVerdicts>,
 }
 
 impl<'a> Rollout<'a> {
-    /// Reaches no machine yet.
+    /// Prepares a run, without contacting any machine.
     pub fn new(route: MigrationRoute, options: RolloutOptions, ports: RolloutPorts<'a>) -> Self {
         let RolloutPorts { brokers, controllers, leader, cluster, console } = ports;
         Self {
@@ -125,7 +126,8 @@ impl<'a> Rollout<'a> {
         self.restarted.borrow().clone()
     }
 
-    /// The operator's restart outlasts this run, and the next run must know the permit as its own.
+    /// The name under which this run holds restart permits. If the operator restarts the brokers, a restart outlasts
+    /// the run. The name must then be the same in the next run, so that it recognizes the permit as its own.
     pub(crate) fn name_permit_holder(&self, direction: RollDirection) -> String {
         if !self.route.has_restarts_by_operator {
             return self.console.name_run();
@@ -173,7 +175,7 @@ impl<'a> Rollout<'a> {
         if self.options.is_confirmed { Ok(()) } else { self.console.confirm(question, not_done).await }
     }
 
-    /// Reports an obstacle now and then, and fails with it after `within`.
+    /// Reports `obstacle` from time to time, and fails with it once the wait has lasted longer than `within`.
     pub(crate) fn keep_waiting(
         &self,
         waits: &mut WaitTracker,
@@ -212,7 +214,7 @@ impl<'a> Rollout<'a> {
     }
 }
 
-/// Does the same for several brokers, side by side, and returns the results in their order.
+/// Runs `work` for several brokers concurrently, and returns the results in the order of `ids`.
 pub(crate) async fn for_each_broker<T>(
     ids: impl IntoIterator<Item = NodeId>,
     work: impl AsyncFn(NodeId) -> T,

@@ -1,8 +1,8 @@
-//! What the stages rely on in [`BrokerServers`] and [`ControllerServers`]. The simulator's machines, the real
-//! scripts and the port for a StatefulSet pass the same cases, so that the simulator judges what users run.
-//! [`contract_tests!`](crate::contract_tests) makes a test of each.
+//! Contract tests for what the stages rely on in [`BrokerServers`] and [`ControllerServers`]. The simulator's machines,
+//! the real scripts and the port for a StatefulSet must all pass the same cases, so that the simulator behaves like
+//! what users run. [`contract_tests!`](crate::contract_tests) turns each case into a test.
 //!
-//! A case panics if a promise is broken, and fails if a call does that should work.
+//! A case panics if the port breaks the contract, and returns an error if a call fails that should have worked.
 
 use std::time::Duration;
 
@@ -22,39 +22,41 @@ pub const CONTROLLER: NodeId = NodeId(3000);
 const IN_TIME: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A new broker, and what a case does to it behind the port.
+/// A freshly started broker, with hooks that let a case manipulate it without going through the port.
 pub trait BrokerProbe {
     /// The port that is tested.
     fn brokers(&self) -> &dyn BrokerServers;
     /// Replaces the file that the broker's next start will read.
     fn write_file(&self, file: &ConfigFile);
-    /// Has every write of the broker's files fail.
+    /// Makes every write of the broker's files fail, as a full disk does.
     fn fill_disk(&self);
-    /// Keeps a stop of the broker from ending, or lets it end.
+    /// Makes the broker's shutdown hang while `is_held` is set.
     fn hold_stop(&self, is_held: bool);
     /// How many stops of the broker have begun.
     fn count_stops(&self) -> usize;
     /// Whether the broker was last started with the new release.
     fn runs_new_release(&self) -> bool;
-    /// Whether `prepare_switch` may already refuse a switch, as that for pods does. On machines it must not fail.
+    /// Whether `prepare_switch` may already refuse a switch, as it does for pods. On machines it must not fail.
     fn refuses_while_preparing(&self) -> bool {
         false
     }
 }
 
-/// The same on machines, with a controller.
+/// A [`BrokerProbe`] for machines, which also has a controller.
 pub trait MachineProbe: BrokerProbe {
-    /// The port for that.
+    /// The port for the controller's machine.
     fn controllers(&self) -> &dyn ControllerServers;
-    /// Leaves the controller's directory to Kafka's, as our controller does.
+    /// Marks the data directory as handed over to Kafka's controller, as our controller would.
     fn hand_over(&self);
 }
 
 /// Makes a test of each case. `$run` is a function that calls its argument with a new [`MachineProbe`], on a runtime.
 ///
-/// After `pods:` it has only a [`BrokerProbe`]. A pod has no migration mode, and no file that could be edited while it stops; and controllers
-/// in pods are behind the port for machines. After `by_operator:` its port has an operator who takes the steps at once. What happens
-/// during those steps, such as a full disk, is then the affair of the operator's tool.
+/// Two prefixes select fewer cases:
+/// - `pods:` needs only a [`BrokerProbe`]. A pod has no migration mode, and no file that could be edited while it
+///   stops. Controllers in pods use the port for machines, so they are tested there.
+/// - `by_operator:` is for a port whose simulated operator takes the printed steps at once. What goes wrong during
+///   those steps, such as a full disk, is up to the operator's own tool, and is not tested.
 #[macro_export]
 macro_rules! contract_tests {
     (everywhere: $run:path) => {
@@ -110,6 +112,7 @@ async fn order_kraft_mode(probe: &dyn BrokerProbe) -> Result<SwitchOrder, Failur
     Ok(SwitchOrder::new(target, &state, append(&state.file, "process.roles=broker")))
 }
 
+/// The order that undoes `order`, and leads to `target`.
 fn reverse(order: &SwitchOrder, target: SwitchTarget) -> SwitchOrder {
     let expected_unused_file =
         if target == SwitchTarget::ZooKeeperMode { Some(order.expected_file.clone()) } else { None };
@@ -147,7 +150,7 @@ async fn wait_for_stop(probe: &dyn BrokerProbe) {
     }
 }
 
-/// The old file stays until the tidying, which is refused for as long as it is needed.
+/// The old file is kept until `tidy_up_after_rollback`, which is refused for as long as the broker is in KRaft mode.
 pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let brokers = probe.brokers();
     let order = order_kraft_mode(probe).await?;
@@ -167,7 +170,7 @@ pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn Br
     Ok(())
 }
 
-/// The release stays the same.
+/// Adding and removing the migration settings leaves the broker on its old release.
 pub async fn migration_settings_come_and_go_without_a_trace(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let before = probe.brokers().read_state(BROKER).await?;
     let order = SwitchOrder::new(SwitchTarget::MigrationMode, &before, append(&before.file, "a=b"));
@@ -181,7 +184,8 @@ pub async fn migration_settings_come_and_go_without_a_trace(probe: &dyn BrokerPr
     Ok(())
 }
 
-/// Otherwise an edit would pass for what we wrote, and would not be carried back.
+/// If a second switch replaced the copies, an operator's edit would look like our own text, and a rollback would lose
+/// it.
 pub async fn a_repeated_switch_keeps_both_copies(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     switch(probe, &order).await?;
@@ -193,13 +197,14 @@ pub async fn a_repeated_switch_keeps_both_copies(probe: &dyn BrokerProbe) -> Res
     Ok(())
 }
 
-/// It leaves no empty copy either.
+/// The refused switch does not leave an empty copy of a file behind either.
 pub async fn a_full_disk_stops_no_broker_on_the_way_forward(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     probe.fill_disk();
     expect_refusal(probe, &order_kraft_mode(probe).await?).await
 }
 
-/// An edit has to be written into the operator's file.
+/// A rollback that has to write an edit into the operator's file is refused if the disk is full, or that file has
+/// changed.
 pub async fn a_full_disk_stops_no_broker_on_the_way_back(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     switch(probe, &order).await?;
@@ -209,7 +214,7 @@ pub async fn a_full_disk_stops_no_broker_on_the_way_back(probe: &dyn BrokerProbe
     expect_refusal(probe, &SwitchOrder { expected_unused_file: Some(ConfigFile::new("outdated")), ..back }).await
 }
 
-/// An order is outdated once the file was edited.
+/// An order is late once `stop_by` has passed, and outdated once the broker's file has been edited.
 pub async fn a_late_or_outdated_order_stops_no_broker(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let stop_by = Instant::now();
     let order = order_kraft_mode(probe).await?;
@@ -219,7 +224,7 @@ pub async fn a_late_or_outdated_order_stops_no_broker(probe: &dyn BrokerProbe) -
     expect_refusal(probe, &order).await
 }
 
-/// Both hold while the broker stops.
+/// While the broker is stopping, its state shows the switch, and both a second switch and a cleanup are refused.
 pub async fn a_switch_shows_and_keeps_others_out(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     probe.hold_stop(true);
@@ -239,7 +244,7 @@ pub async fn a_switch_shows_and_keeps_others_out(probe: &dyn BrokerProbe) -> Res
     Ok(())
 }
 
-/// The broker is started as it was.
+/// If the file is edited while the broker is stopping, the switch is abandoned and the old release is started again.
 pub async fn an_edit_during_the_stop_is_kept(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     let edited = append(&order.expected_file, "a=b");
@@ -256,7 +261,7 @@ pub async fn an_edit_during_the_stop_is_kept(probe: &dyn BrokerProbe) -> Result<
     Ok(())
 }
 
-/// Half of it would leave the broker down.
+/// A switch completes even if its caller goes away, because half a switch would leave the broker down.
 pub async fn a_switch_outlives_its_caller(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     probe.hold_stop(true);
@@ -272,7 +277,7 @@ pub async fn a_switch_outlives_its_caller(probe: &dyn BrokerProbe) -> Result<(),
     Ok(())
 }
 
-/// Another operator may have started it since it was stopped.
+/// The log can't be removed while its controller runs, which another operator may have started since we stopped it.
 pub async fn a_log_is_not_removed_under_its_controller(probe: &dyn MachineProbe) -> Result<(), Failure> {
     let controllers = probe.controllers();
     controllers.start(CONTROLLER).await?;
@@ -287,7 +292,7 @@ pub async fn a_log_is_not_removed_under_its_controller(probe: &dyn MachineProbe)
     Ok(())
 }
 
-/// From then on the log is never removed.
+/// Kafka's controller starts only on a directory that was handed over, and from then on the log can't be removed.
 pub async fn kafka_gets_a_directory_only_after_the_hand_over(probe: &dyn MachineProbe) -> Result<(), Failure> {
     let controllers = probe.controllers();
     assert!(

@@ -2,8 +2,9 @@
 //! does no IO of its own. It serves the program `zk2kraft`, whose commands its messages name, and promises no stable
 //! interface.
 //!
-//! - [`Rollout`] walks the one list of `stages`, in either direction. It keeps no state: each stage begins with a [`ClusterSurvey`];
-//! - `roll` restarts brokers, for every stage that does so, and [`broker_file`] has what that does to a broker's file;
+//! - [`Rollout`] walks the one list of `stages`, in either direction. It keeps no state between runs: each stage begins
+//!   with a [`ClusterSurvey`];
+//! - `roll` restarts brokers, for every stage that does so, and [`broker_file`] derives their new configuration files;
 //! - [`port`] has the traits through which all this reaches servers, controllers, ZooKeeper and the operator.
 
 pub mod broker_file;

@@ -12,22 +12,22 @@ use crate::waits::POLL_INTERVAL;
 use crate::wording::{advise_on_absent_broker, name_brokers_with_verb};
 use crate::{ClusterSurvey, Rollout, StageName};
 
-/// How often one run begins the same stage. Something may go down again between the end of a stage and the next survey.
+/// How many times one run may begin the same stage. A stage may have to be repeated, because a server can go down
+/// between its end and the next survey.
 const ATTEMPTS_MAX: usize = 4;
 
 impl Rollout<'_> {
-    /// Goes on from wherever the cluster is, until the stage `until` is done. Returns the survey at the end, which it
-    /// has shown.
+    /// Continues from wherever the cluster is, until the stage `until` is done. Prints and returns the final survey.
     ///
     /// # Errors
-    /// A stage fails or is refused, the operator does not confirm one or asks for a stop, or the cluster is not well at
-    /// the end.
+    /// A stage fails or is refused, the operator does not confirm one or asks for a stop, or the cluster is unhealthy
+    /// at the end.
     pub async fn migrate(&self, until: StageName) -> Result<ClusterSurvey, Failure> {
         let walked = self.walk_forwards(until).await;
         self.conclude(walked).await
     }
 
-    /// Returns the survey which has shown that nothing more is due.
+    /// Runs the stages that are due, up to `until`, and returns the last survey.
     async fn walk_forwards(&self, until: StageName) -> Result<ClusterSurvey, Failure> {
         let mut survey = self.show_first_survey().await?;
         // A rollback needs running controllers too, so they can be started in either direction.
@@ -52,9 +52,10 @@ impl Rollout<'_> {
             return Ok(survey);
         }
 
-        let last = if self.options.restarts.among.is_empty() { until } else { until.min(StageName::Brokers) };
+        // A run that is limited to some brokers ends with their restarts.
+        let last_stage = if self.options.restarts.among.is_empty() { until } else { until.min(StageName::Brokers) };
         let mut begun = Vec::new();
-        while let Some(stage) = self.find_due_stage(&survey)?.filter(|stage| stage.name() <= last) {
+        while let Some(stage) = self.find_due_stage(&survey)?.filter(|stage| stage.name() <= last_stage) {
             let is_before_takeover_again =
                 stage.name() < StageName::Takeover && begun.iter().any(|name| *name >= StageName::Takeover);
             if is_before_takeover_again && survey.has_migration() == Ok(false) {
@@ -104,8 +105,10 @@ impl Rollout<'_> {
         Ok(survey)
     }
 
+    /// The first stage that is not done, if there is one.
+    ///
     /// # Errors
-    /// Blocked: the cluster is going back, or a trial is not possible.
+    /// Blocked: a rollback has begun, or a trial was asked for and is not possible.
     fn find_due_stage(&self, survey: &ClusterSurvey) -> Result<Option<&'static dyn MigrationStage>, Failure> {
         survey.direction().require(RollDirection::Forward)?;
         let is_trial = self.options.trial_seconds.is_some();
@@ -125,7 +128,7 @@ impl Rollout<'_> {
         if stage.is_interruptible() { self.run_unless_interrupted(work).await } else { work.await }
     }
 
-    /// It waits for a finalization that is under way.
+    /// Has the active controller record the migration's direction. If a finalization is under way, this waits for it.
     pub(crate) async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
         self.leader
             .call("the active controller to record the migration's direction", BULK_WORK, |port| {
@@ -134,7 +137,8 @@ impl Rollout<'_> {
             .await
     }
 
-    /// Adds to a failure that the cluster has no controller, because that is more urgent than whatever else has failed.
+    /// If the cluster has no controller, adds that to `failure`, because it is more urgent than whatever else has
+    /// failed.
     pub(crate) async fn add_outage(&self, failure: Failure) -> Failure {
         let Ok(survey) = self.run_unless_interrupted(async { Ok(self.survey().await) }).await else { return failure };
         if survey.has_migration() != Ok(true) {
@@ -149,7 +153,7 @@ impl Rollout<'_> {
         failure
     }
 
-    /// A run has only succeeded if its last survey agrees.
+    /// Ends a run. It has only succeeded if its last survey shows a controller, and no harm to the clients or brokers.
     async fn conclude(&self, result: Result<ClusterSurvey, Failure>) -> Result<ClusterSurvey, Failure> {
         let survey = match result {
             Ok(survey) => survey,

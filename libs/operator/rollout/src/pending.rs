@@ -1,5 +1,5 @@
-//! Changes of several machines, any of which may be left to the operator. All are tried, so that the operator gets
-//! their steps together.
+//! Combines the results of changes to several machines, any of which may be left to the operator. Such a change does
+//! not stop the others from being tried, so that the operator gets the steps for all machines at once.
 
 use diagnostics::{ExitStatus, Failure};
 
@@ -8,7 +8,7 @@ pub(crate) fn awaits_operator(failure: &Failure) -> bool {
     failure.exit() == ExitStatus::AwaitsOperator
 }
 
-/// The results of changes that were tried side by side, as one. A real failure counts before a wait for the operator.
+/// Combines the results of several changes into one. A real failure takes precedence over a wait for the operator.
 pub(crate) fn combine_changes(results: impl IntoIterator<Item = Result<(), Failure>>) -> Result<(), Failure> {
     let mut combined = Ok(());
     for result in results {
@@ -21,14 +21,14 @@ pub(crate) fn combine_changes(results: impl IntoIterator<Item = Result<(), Failu
     combined
 }
 
-/// Makes changes side by side.
+/// Makes changes concurrently.
 pub(crate) async fn change_together(
     changes: impl IntoIterator<Item: Future<Output = Result<(), Failure>>>,
 ) -> Result<(), Failure> {
     combine_changes(futures::future::join_all(changes).await)
 }
 
-/// Makes changes one after the other, until one really fails.
+/// Makes changes one after the other, until one fails for a reason other than waiting for the operator.
 pub(crate) async fn change_in_turn(
     changes: impl IntoIterator<Item: Future<Output = Result<(), Failure>>>,
 ) -> Result<(), Failure> {

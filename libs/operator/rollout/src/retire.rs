@@ -7,11 +7,12 @@ use crate::Rollout;
 use crate::port::timed::QUERY;
 
 impl Rollout<'_> {
-    /// Has the controllers and the operator's list forget a broker, so that no stage waits for it.
+    /// Removes a broker from the controllers' metadata and from the operator's list, so that no stage waits for it.
     ///
     /// # Errors
-    /// There is no such broker, it runs, the controllers' log has replicas on it, or no controller leads. Without a
-    /// migration only the list changes, and the check before the next takeover names any replicas.
+    /// There is no such broker, it is running, the metadata log has replicas on it, or no controller leads. Before the
+    /// takeover only the operator's list changes, and any replicas are reported by the check that precedes the
+    /// takeover.
     pub async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
         let survey = self.survey().await;
         let refusal = Failure::blocked(format!("broker {id} can't be retired"));
@@ -42,7 +43,8 @@ impl Rollout<'_> {
         }
 
         self.brokers.call_locally(|port| port.unlist_broker(id))?;
-        // If this fails, the next `migrate` brings the copies up to date.
+        // Updates the copies of the operator's setup on the controllers' machines. If this fails, the next `migrate`
+        // does it.
         _ = self.save_setup(&survey.controllers.select(|state| state.has_program)).await;
         Ok(())
     }

@@ -14,14 +14,15 @@ use crate::waits::{POLL_INTERVAL, WaitTracker};
 use crate::wording::{GO_BACK_BY_HAND, advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
-/// Until the controllers run, it is not known what their logs have. ZooKeeper may have been restored from a backup.
+/// Whether the controllers must be started to learn what their logs contain. ZooKeeper alone can't show how far the
+/// migration is, because it may have been restored from a backup.
 fn are_logs_unknown(survey: &ControllerSurvey) -> bool {
     survey.can_be_undone().is_none()
         && survey.count_data_dirs(|dir| dir == DataDirState::RolledBack) == 0
         && !survey.has_majority(|dir| dir == DataDirState::Absent)
 }
 
-/// What is left to do if most logs are lost, or belong to an earlier attempt.
+/// The advice for when most logs are lost, or belong to an earlier attempt.
 fn advise_without_majority(survey: &ClusterSurvey) -> String {
     let step = if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, state)| state.is_switched()) {
         "stop the controllers, move their data directories aside, and run the same command again"
@@ -45,8 +46,8 @@ impl Rollout<'_> {
         self.show_rollback_plan(&survey).map(drop)
     }
 
-    /// Goes back from wherever the cluster is, and removes what is ours. Returns the last line, which a survey has just
-    /// confirmed.
+    /// Rolls back from wherever the cluster is, and removes zk2kraft's files and controllers. Returns the command's
+    /// last line, which a final survey has confirmed.
     ///
     /// # Errors
     /// The migration is finalized, no controller leads, an edit can't be carried back, a broker does not come back, the
@@ -94,7 +95,7 @@ impl Rollout<'_> {
         Ok(lines)
     }
 
-    /// Returns whether clients would notice anything.
+    /// Prints what the rollback will do, and returns whether clients would notice anything.
     fn show_rollback_plan(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
         let lines = self.plan_rollback(survey)?;
         self.print_lines(&lines);
@@ -106,8 +107,8 @@ impl Rollout<'_> {
         Ok(!lines.is_empty())
     }
 
-    /// Asks, tells the controllers, and waits for restarts that others have begun. Nothing goes forward after that, so
-    /// the survey that it returns stays true.
+    /// Asks the operator to confirm, records the new direction at the controllers, and waits for restarts that other
+    /// runs have begun. After that no run can go forward, so the survey that this returns stays valid.
     async fn turn_back(&self) -> Result<ClusterSurvey, Failure> {
         let mut survey = self.begin_rollback().await?;
         if are_logs_unknown(&survey.controllers) {
@@ -121,7 +122,7 @@ impl Rollout<'_> {
             self.confirm("Type yes to go back:", "nothing was rolled back").await?;
         }
 
-        // The question may have been on the screen for an hour.
+        // Read the controllers again, because the question may have been on the screen for an hour.
         let controllers = self.survey_controllers().await;
         let may_go_forward = match controllers.leader() {
             Some(leader) => !leader.sealed,
@@ -136,6 +137,7 @@ impl Rollout<'_> {
         self.plan_rollback(&survey).map(|_| survey)
     }
 
+    /// Waits until no other run holds a permit to restart a broker.
     async fn wait_for_permits(&self) -> Result<(), Failure> {
         let mut waits = WaitTracker::begin(Instant::now());
         let question = RollQuestion { direction: RollDirection::Back, ..RollQuestion::default() };
@@ -143,16 +145,19 @@ impl Rollout<'_> {
             let report = self.assess_roll(&question).await?;
             report.direction.require(RollDirection::Back)?;
             let mut permitted = report.list_permits();
-            // The operator has been given those steps by an earlier `rollback`, and gets them again.
+            // Ignore a permit from this operator's earlier `rollback`: this run prints the steps for that restart
+            // again.
             permitted.retain(|_, holder| *holder != self.name_permit_holder(RollDirection::Back));
             if permitted.is_empty() {
                 return Ok(());
             }
-            // The steps of an earlier `migrate` no longer count. If they were taken, their broker may never register, which
-            // would end the permit, and that may be the very reason for going back.
-            let own = self.name_permit_holder(RollDirection::Forward);
-            if self.route.has_restarts_by_operator && permitted.values().any(|holder| *holder == own) {
-                self.leader.call("the return of the permit", QUERY, |port| port.return_permits(&own)).await?;
+            // Give back a permit from this operator's earlier `migrate`. It would only end once its broker registers,
+            // and a broker that does not register may be the very reason for the rollback.
+            let forward_holder = self.name_permit_holder(RollDirection::Forward);
+            if self.route.has_restarts_by_operator && permitted.values().any(|holder| *holder == forward_holder) {
+                self.leader
+                    .call("the return of the permit", QUERY, |port| port.return_permits(&forward_holder))
+                    .await?;
             }
             let reasons = permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
@@ -160,7 +165,7 @@ impl Rollout<'_> {
         }
     }
 
-    /// Our copies of a broker's file go last, once it is back. Returns whether there were any.
+    /// Removes our copies of each broker's file, once that broker is back on ZooKeeper. Returns whether there were any.
     async fn remove_copies(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
         let is_back = |id: &NodeId| {
             survey.zookeeper().is_some_and(|zookeeper| !zookeeper.has_migration && zookeeper.registered.contains(id))
@@ -186,15 +191,16 @@ impl Rollout<'_> {
         Ok(has_removed)
     }
 
+    /// Checks that the rollback has left nothing behind, prints the warnings, and returns the command's last line.
     fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<String, Failure> {
-        let again = |what: String| Failure::failed(what).next("run the same command again");
+        let retryable_failure = |what: String| Failure::failed(what).next("run the same command again");
         if survey.has_migration()? {
-            return Err(again("ZooKeeper shows a migration again".to_owned()));
+            return Err(retryable_failure("ZooKeeper shows a migration again".to_owned()));
         }
         survey.require_controller()?;
 
         let is_registered = |id| survey.zookeeper().is_some_and(|zookeeper| zookeeper.registered.contains(id));
-        let mut left = Vec::new();
+        let mut unfinished = Vec::new();
         let mut warnings = Vec::new();
         let announce_left_behind = |id| self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
 
@@ -204,7 +210,7 @@ impl Rollout<'_> {
                     warnings.push(format!("broker {id} could not be inspected: run `zk2kraft rollback` again when its machine is back"));
                     announce_left_behind(id);
                 }
-                Err(failure) => left.push(
+                Err(failure) => unfinished.push(
                     failure
                         .clone()
                         .while_doing(format!("broker {id} can't be inspected"))
@@ -215,7 +221,7 @@ impl Rollout<'_> {
                     warnings.push(format!("broker {id} was left behind: run `zk2kraft rollback` again when it is repaired"));
                     announce_left_behind(id);
                 }
-                Ok(state) if state.has_traces() => left.push(again(format!("broker {id} still has files or settings from the migration"))),
+                Ok(state) if state.has_traces() => unfinished.push(retryable_failure(format!("broker {id} still has files or settings from the migration"))),
                 Ok(state) if !is_registered(id) || !state.is_running => {
                     warnings.push(format!("broker {id} is not in the cluster"))
                 }
@@ -228,11 +234,10 @@ impl Rollout<'_> {
 
         for machine in &survey.controllers.machines {
             match &machine.state {
-                Err(failure) => {
-                    left.push(failure.clone().next(format!("run the same command again when {} is back", machine.host)))
-                }
+                Err(failure) => unfinished
+                    .push(failure.clone().next(format!("run the same command again when {} is back", machine.host))),
                 Ok(state) if state.has_program || state.data_dir != DataDirState::Absent => {
-                    left.push(again(format!("{} still has a controller", machine.host)))
+                    unfinished.push(retryable_failure(format!("{} still has a controller", machine.host)))
                 }
                 Ok(_) => {}
             }
@@ -243,7 +248,7 @@ impl Rollout<'_> {
         }
         refuse_all(
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
-            &left,
+            &unfinished,
         )?;
         let rest = if warnings.is_empty() {
             "and zk2kraft is removed from its machines"

@@ -12,10 +12,10 @@ use crate::stages::list_stages;
 use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection};
 use crate::{ClusterSurvey, Rollout, StageName};
 
-/// Where the lines below a stage begin.
+/// The indentation of the lines below a stage.
 const INDENT: &str = "        ";
 
-/// How many of the clients' faults the screen has. The refusal that follows it has more.
+/// How many of the clients' faults the screen shows. The error message that follows the screen lists more.
 const FAULTS_MAX: usize = 3;
 
 impl Rollout<'_> {
@@ -40,8 +40,9 @@ impl Rollout<'_> {
 }
 
 impl ClusterSurvey {
-    /// A broker that is starting has not opened its ports and log files yet. If it was killed, its old run is still in
-    /// ZooKeeper meanwhile.
+    /// Whether the broker has finished starting in KRaft mode, or no report says otherwise. Before that it can't be
+    /// compared with its old process, because it has not opened its ports and log files yet. And if the old process was
+    /// killed, that may still be registered in ZooKeeper.
     fn has_started_in_kraft_mode(&self, id: NodeId) -> bool {
         self.roll().is_none_or(|roll| roll.place_of(id) == RollPlace::InKraftMode)
     }
@@ -68,21 +69,22 @@ impl ClusterSurvey {
     }
 }
 
-/// The worst that is wrong with a broker that serves in KRaft mode. A moved link to the old release comes before the edits of the old
-/// file, because it puts another file in its place.
+/// The most serious problem of a broker that serves in KRaft mode. A moved link to the old release (an
+/// `ignored_change`) is reported before edits of the old file, because moving the link replaces that file, and so looks
+/// like an edit.
 fn find_warning(id: NodeId, state: &BrokerState) -> Option<Failure> {
     find_objection(id, state).or_else(|| state.ignored_change.clone()).or_else(|| find_ignored_edits(state))
 }
 
-/// For an operator who goes back, no stage is announced as due.
+/// Renders the screen. In a rollback no stage is marked "now" or "next".
 fn render_screen(
     survey: &ClusterSurvey,
     direction: RollDirection,
     name_log_command: impl Fn(NodeId) -> Option<String>,
 ) -> Vec<String> {
     let ClusterSurvey { route, controllers, .. } = survey;
-    let now = survey.stage();
-    let way_back = match (now, controllers.can_be_undone()) {
+    let current_stage = survey.stage();
+    let way_back = match (current_stage, controllers.can_be_undone()) {
         (None, _) => "done",
         _ if survey.direction() == RollDirection::Back => "GOING BACK: `zk2kraft rollback` finishes that",
         (_, Some(true)) => "can be undone",
@@ -94,7 +96,7 @@ fn render_screen(
     let mut marks = ["now", "next"].into_iter();
     let width = list_stages(route).map(|stage| stage.name().as_str().len() + 1).max().unwrap_or_default();
     for stage in list_stages(route) {
-        let is_done = now.is_none_or(|now| stage.name() < now);
+        let is_done = current_stage.is_none_or(|current| stage.name() < current);
         let mark = match direction {
             _ if is_done => "done",
             RollDirection::Forward => marks.next().unwrap_or_default(),
@@ -155,7 +157,7 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
                 .push(format!("broker {id} can't be inspected: {failure}\n  next: {}", advise_on_absent_broker(*id))),
         }
     }
-    // The brokers of a StatefulSet share their faults.
+    // The brokers of a StatefulSet all report the same faults, so show each only once.
     warnings.dedup();
     warnings
 }
@@ -209,7 +211,7 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
             .flat_map(|served| served.list_obstacles())
             .map(|lack| format!("WARNING: {lack}")),
     );
-    // Before the takeover the reason is that it waits for the operator.
+    // Before the takeover, `reason` only says that the controllers wait for the operator, which is not worth showing.
     let is_takeover_begun = status.lag_records.is_some() || status.taking_over;
     if !status.finalized
         && is_takeover_begun

@@ -7,14 +7,17 @@ use metadata_core::id::NodeId;
 
 use crate::port::ClientCounters;
 
-/// What a run has said of the clients already.
+/// What a run has already printed about the clients.
 #[derive(Default)]
 pub(crate) struct ShownVerdicts {
+    /// The broker whose restart has had its final verdict.
     pub(crate) broker: Option<NodeId>,
+    /// The "not seen" lines that have been printed.
     pub(crate) lines: BTreeSet<String>,
+    /// The most recent roll call.
     pub(crate) latest: Option<RollCall>,
-    /// The one before the point of no return, if it has let the migration go on.
+    /// The roll call before the finalization, if it has allowed the migration to go on.
     pub(crate) passed: Option<RollCall>,
-    /// What each broker had counted at the latest one.
+    /// Each broker's counters at the most recent roll call.
     pub(crate) counters: BTreeMap<NodeId, ClientCounters>,
 }

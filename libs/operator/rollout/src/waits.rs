@@ -1,4 +1,4 @@
-//! How long a stage has waited, and when it says what for.
+//! Tracks how long a stage has waited, and decides when to tell the operator what it is waiting for.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// The pause between two polls of the machines.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A short wait is not worth a line.
+/// How long a wait lasts before it is first reported. A shorter one is not worth a line.
 pub(crate) const FIRST_REPORT_DELAY: Duration = Duration::from_secs(15);
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const ADVICE_DELAY: Duration = Duration::from_secs(120);
@@ -24,12 +24,13 @@ impl WaitTracker {
         Self { since: now, next_report: now + FIRST_REPORT_DELAY }
     }
 
-    /// The pause before the next poll, for a wait that usually ends within a second.
+    /// The pause before the next poll. It starts short, because most of these waits end within a second, and then
+    /// grows.
     pub(crate) fn choose_pause(&self, now: Instant) -> Duration {
         ((now - self.since) / 4).clamp(POLL_INTERVAL / 4, 2 * POLL_INTERVAL)
     }
 
-    /// Goes on waiting for the end of `obstacle`. Returns a line if one should be printed now.
+    /// Notes that `obstacle` is still there. Returns a report if one should be printed now.
     ///
     /// # Errors
     /// The obstacle, once the wait has lasted for `within`.

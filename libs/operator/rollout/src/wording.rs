@@ -11,7 +11,8 @@ use metadata_core::id::NodeId;
 use crate::broker_file::find_ignored_edits;
 use crate::port::BrokerState;
 
-/// What admin clients notice half-way. The figures are from docs/guides/kafka-4.md.
+/// What admin clients may notice while only some brokers are in KRaft mode. The figures are from
+/// docs/guides/kafka-4.md.
 pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, an admin client may fail with NOT_CONTROLLER to create or delete topics, or to add \
                                  partitions. Expect this with any library but Kafka's Java client, which never failed in our tests. With kafkajs about half \
                                  of such requests failed. It is worse at a listener for mTLS. Migration mode has no such failures, and takes a second restart: \
@@ -25,7 +26,7 @@ pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) 
     format_acceptances(&Vec::from_iter(things.into_iter().map(|thing| Acceptance::new(code, thing))))
 }
 
-/// The way back past brokers that can't be returned.
+/// The advice for continuing a rollback without brokers that can't be returned to ZooKeeper mode.
 pub(crate) fn advise_on_leaving_behind(ids: impl IntoIterator<Item: Display>) -> String {
     format!("or leave it behind, with {}", format_accept_flag(Code::BrokerLeftBehind, ids))
 }
@@ -92,7 +93,7 @@ pub(crate) fn advise_on_retirement(id: NodeId) -> String {
     format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft retire --broker {id}`")
 }
 
-/// The next step, if the file that we wrote for KRaft mode was replaced with one that is not.
+/// The next step, if the file that we wrote for KRaft mode has been replaced by one that is not for KRaft mode.
 pub(crate) fn advise_on_replaced_file(
     BrokerState { file, kraft_file, copies, is_switching, .. }: &BrokerState,
 ) -> Option<String> {
@@ -104,12 +105,12 @@ pub(crate) fn advise_on_replaced_file(
     ))
 }
 
-/// Why the migration should not go past a broker that serves in KRaft mode.
+/// What is wrong with a broker that serves in KRaft mode, if it is serious enough to stop the migration.
 pub(crate) fn find_objection(id: NodeId, state: &BrokerState) -> Option<Failure> {
     if let Some(fault) = &state.service_fault {
         return Some(fault.clone());
     }
-    // Without our copies it is not known which file was edited, so that is only a warning on the screen.
+    // Without our copies it is not known which of the two files was edited, so the screen only shows a warning then.
     if state.kraft_file.is_some()
         && let Some(ignored_edits) = find_ignored_edits(state)
     {

@@ -50,7 +50,7 @@ impl InterruptSignal {
         Ok(Self(asked))
     }
 
-    /// One that is never requested: for tests, and for callers that stop in another way.
+    /// A signal that is never requested: for tests, and for callers that stop in another way.
     pub fn never() -> Self {
         Self(watch::channel(false).1)
     }
@@ -60,7 +60,7 @@ impl InterruptSignal {
         *self.0.borrow()
     }
 
-    /// One that is requested already: for tests.
+    /// A signal that is already requested: for tests.
     pub fn already_requested() -> Self {
         Self(watch::channel(true).1)
     }

@@ -26,16 +26,16 @@ pub enum LogFormat {
     Json,
 }
 
-/// The target of messages to people, if they are log events: they are logged whatever the filter is.
+/// The log target of messages to people, when those are log events. It is enabled whatever the filter says.
 const USER_MESSAGE_TARGET: &str = "zk2kraft::remark";
 
-/// Whether messages to people are log events.
+/// Whether messages to people are printed as log events, which they are with JSON logging.
 static REMARKS_ARE_EVENTS: AtomicBool = AtomicBool::new(false);
 
 /// Starts logging: only warnings by default, more with `--verbose`, and exactly what `RUST_LOG` selects if it is set.
 pub fn start(verbose: bool, format: LogFormat) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|wanted| !wanted.is_empty());
-    let (filter, misread) = filter(wanted.as_deref(), verbose);
+    let (filter, parse_error) = filter(wanted.as_deref(), verbose);
     let filter =
         if format == LogFormat::Json { filter.with_target(USER_MESSAGE_TARGET, LevelFilter::INFO) } else { filter };
     let lines = fmt::layer().with_writer(ProgressAwareWriter).with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
@@ -50,14 +50,14 @@ pub fn start(verbose: bool, format: LogFormat) {
     if let Err(error) = std::thread::Builder::new().name("log-limit".to_owned()).spawn(report_omitted) {
         tracing::warn!(%error, "lines that are left out of the log won't be counted");
     }
-    // Logging may have started already, but only in tests.
+    // `try_init` fails if logging has started already, which only happens in tests.
     REMARKS_ARE_EVENTS.store(format == LogFormat::Json && started.is_ok(), Ordering::Relaxed);
-    if let Some(misread) = misread {
-        tracing::warn!("RUST_LOG is ignored ({misread}): use LEVEL or TARGET=LEVEL, separated by commas");
+    if let Some(parse_error) = parse_error {
+        tracing::warn!("RUST_LOG is ignored ({parse_error}): use LEVEL or TARGET=LEVEL, separated by commas");
     }
 }
 
-/// Formats the fields of an event on one line, because they may quote clients and znodes.
+/// Formats the fields of an event with control characters escaped, because they may quote clients and znodes.
 fn printable_fields() -> impl for<'writer> FormatFields<'writer> {
     let fields = fmt::format::debug_fn(|writer, field, value| match field.name() {
         "message" => write!(writer, "{}", PrintableText(format_args!("{value:?}"))),
@@ -66,7 +66,7 @@ fn printable_fields() -> impl for<'writer> FormatFields<'writer> {
     fields.delimited(" ")
 }
 
-/// Whether a program reads the log.
+/// Whether the log is in JSON, for a program to read.
 pub(super) fn is_json() -> bool {
     REMARKS_ARE_EVENTS.load(Ordering::Relaxed)
 }
@@ -80,7 +80,7 @@ pub(super) fn print_user_message(line: &dyn Display) {
     }
 }
 
-/// The same for a failure.
+/// Prints a line of a failure, on stderr.
 pub(super) fn print_failure(line: &dyn Display) {
     if is_json() {
         tracing::error!(target: USER_MESSAGE_TARGET, "{line}");
@@ -96,7 +96,7 @@ fn filter(wanted: Option<&str>, verbose: bool) -> (Targets, Option<String>) {
     let default = || parse(default_filter(verbose)).unwrap_or_default();
     match wanted.map(parse) {
         Some(Ok(filter)) => (filter, None),
-        Some(Err(misread)) => (default(), Some(misread)),
+        Some(Err(parse_error)) => (default(), Some(parse_error)),
         None => (default(), None),
     }
 }

@@ -23,7 +23,8 @@ pub(super) struct SecurityLogLimit {
 }
 
 impl SecurityLogLimit {
-    /// The limit, and the work of a thread that ends each period and logs how many lines were left out in it.
+    /// Returns the limit, and a closure to run on its own thread. That ends each period, and logs how many lines were
+    /// left out in it.
     #[expect(clippy::disallowed_methods, reason = "logging starts before the runtime, and has its own thread")]
     pub(super) fn new() -> (Self, impl FnOnce()) {
         let limit = Self::default();
@@ -39,7 +40,7 @@ impl SecurityLogLimit {
         (limit, report_omitted)
     }
 
-    /// Returns how many events were left out in the period.
+    /// Resets the counts, and returns how many events were left out in the period.
     fn end_period(&self) -> u64 {
         let mut counts = self.counts.lock();
         std::mem::take(&mut *counts).into_values().map(|count| count.saturating_sub(LINES_MAX)).sum()

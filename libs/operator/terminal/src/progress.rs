@@ -44,7 +44,7 @@ impl ProgressDisplay {
         Self(DisplayKind::Bar(bar))
     }
 
-    /// `count` more are done.
+    /// Records that `count` more units are done.
     pub fn advance(&self, count: u64) {
         match &self.0 {
             DisplayKind::Hidden => {}
@@ -96,11 +96,12 @@ impl LineReporter {
     }
 }
 
-/// A total that was exceeded was unknown or a bad estimate, so it is left out, and so is the time left.
+/// Formats a line of progress. If `done` exceeds `total`, the total was unknown or a bad estimate, so it is left out,
+/// and so is the time left.
 fn line(label: &str, unit: &str, done: u64, total: u64, elapsed: Duration) -> String {
     let left = total.checked_sub(done);
-    let of = left.map(|_| format!(" of {}", group_digits(total))).unwrap_or_default();
-    let mut parts = vec![format!("{label}: {}{of} {unit}", group_digits(done))];
+    let of_total = left.map(|_| format!(" of {}", group_digits(total))).unwrap_or_default();
+    let mut parts = vec![format!("{label}: {}{of_total} {unit}", group_digits(done))];
     let seconds = elapsed.as_secs_f64();
     if seconds > 0.0 && done > 0 {
         let rate = done as f64 / seconds;

@@ -50,7 +50,7 @@ impl Shell {
         }
     }
 
-    /// The same, after the time of day.
+    /// Like [`Self::print_line`], with the time of day in front.
     pub fn print_with_time(&self, line: impl Display) {
         self.print_line(format_args!("{}  {line}", chrono::Local::now().format("%H:%M:%S")));
     }
@@ -60,15 +60,15 @@ impl Shell {
         log::print_user_message(&line);
     }
 
-    /// Names an event or a warning for a program, on stderr. Without `--json` it prints nothing.
+    /// Reports an event or a warning to a calling program by its code, on stderr. Without `--json` it prints nothing.
     pub fn announce(&self, code: impl Display) {
         if self.json {
             print(&mut io::stderr(), serde_json::json!({ "code": code.to_string() }));
         }
     }
 
-    /// The object of `--json`, on stdout: `ok` and the fields, and `verb` and `seconds`, which every object has. Without
-    /// `--json` it prints nothing.
+    /// Prints the JSON object of `--json` on stdout: these `fields`, plus `ok`, `verb` and `seconds`, which every
+    /// object has. Without `--json` it prints nothing.
     pub fn print_object(&self, ok: bool, fields: FailureFields) {
         if self.json {
             print(&mut io::stdout(), object(&self.verb, ok, self.started.elapsed().as_secs_f64(), fields));
@@ -104,10 +104,11 @@ impl Shell {
     }
 }
 
-/// Prints one line, with its control characters escaped, because it may quote names from ZooKeeper. The reader may be gone (`xtask ... | head`), which is not a reason to fail.
+/// Prints one line, with its control characters escaped, because it may quote names from ZooKeeper. A failed write is
+/// ignored, because the reader may be gone (`xtask ... | head`).
 ///
-/// It locks the bars first and then the stream, as for a line of the log, because two threads with different orders
-/// could deadlock. So the caller must not have locked `stream`.
+/// It locks the progress bars first and the stream second, as the logger does, because two threads that lock them in
+/// different orders could deadlock. So the caller must not have locked `stream`.
 pub(super) fn print(stream: &mut impl Write, line: impl Display) {
     let line = format!("{}\n", PrintableText(line));
     let written = with_progress_bars_hidden(|| stream.write_all(line.as_bytes()).and_then(|()| stream.flush()));

@@ -1,4 +1,5 @@
-//! What Kafka 4 does to a client, judged by the name and version that the client has told a broker (KIP-511).
+//! Predicts whether a client works with Kafka 4, from the software name and version that it has sent to a broker
+//! (KIP-511).
 //!
 //! The source is `testdata/client-releases.tsv`, which has the results of real clients at Kafka 3.9 and Kafka 4. The tests
 //! below fail if this module and that table disagree.
@@ -52,13 +53,14 @@ type ReleaseNumber = [u32; 3];
 /// A fault that librdkafka has until a release fixes it.
 struct LibrdkafkaFault {
     fixed_in: ReleaseNumber,
-    /// The only login with which it shows, if it depends on that.
+    /// The login method that the fault affects; `None` if it affects all.
     login: Option<ClientLogin>,
     reason: &'static str,
     remedy: &'static str,
 }
 
-/// The first that applies is reported, so the later release comes first: its remedy fixes both.
+/// Only the first fault that applies is reported. So the one with the later fix comes first, because that upgrade fixes
+/// both.
 const LIBRDKAFKA_FAULTS: [LibrdkafkaFault; 2] = [
     // It repeats its own nonce in the last message of the login (confluentinc/librdkafka#4895).
     LibrdkafkaFault {
@@ -77,8 +79,8 @@ const LIBRDKAFKA_FAULTS: [LibrdkafkaFault; 2] = [
     },
 ];
 
-/// The names that come with the version of librdkafka and nothing else. kcat and the bindings for Rust, Ruby and
-/// node-rdkafka keep the library's own name.
+/// The software names of clients that report librdkafka's version as their own. kcat and the bindings for Rust, Ruby
+/// and node-rdkafka report the name `librdkafka`.
 const NAMES_OF_LIBRDKAFKA: [&str; 3] = ["librdkafka", "confluent-kafka-go", "confluent-kafka-dotnet"];
 
 /// The other libraries that send a name, each with the oldest release that the table shows to be served.

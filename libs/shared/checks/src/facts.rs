@@ -29,7 +29,8 @@ use crate::{ClientSoftware, FindingSubject};
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterFacts {
-    /// What was read. An empty field means that there is no such thing only if its source is among these.
+    /// The sources that were read. An empty field means "there is none" only if its source is listed here; otherwise it
+    /// means "unknown".
     pub gathered: BTreeSet<FactSource>,
     /// The controllers, which need not run yet.
     pub controllers: ControllerFacts,
@@ -106,12 +107,12 @@ pub enum MigrationProcedure {
     },
 }
 
-/// What the controllers' file says. The default is that of an empty one.
+/// What the controllers' configuration file says. The default corresponds to an empty file.
 #[derive(Debug, Clone)]
 pub struct ControllerFacts {
-    /// Their ids.
+    /// The controllers' node ids.
     pub ids: BTreeSet<NodeId>,
-    /// How they treat the brokers.
+    /// How the brokers get to KRaft mode.
     pub procedure: MigrationProcedure,
     /// The metadata version with which the migration begins.
     pub metadata_version: MetadataVersion,
@@ -119,54 +120,56 @@ pub struct ControllerFacts {
     pub target: TargetRelease,
     /// How long a broker in KRaft mode may be silent until it loses its partitions.
     pub broker_session: Duration,
-    /// The listener at which brokers reach them, in upper case; `None` while it is not chosen, and then each broker's
-    /// own counts.
+    /// The name of the inter-broker listener at which brokers reach the controllers, in upper case. While it is `None`,
+    /// each broker's own inter-broker listener is assumed.
     pub inter_broker_listener: Option<String>,
-    /// The protocols of their relays, by the name of the brokers' listener in upper case. While there are none,
-    /// [`MigrationProcedure::OneRestart`] is judged as if there were one for the listener between brokers.
+    /// The security protocol of each relay, by the name of the brokers' listener in upper case. While there are none,
+    /// the rules for [`MigrationProcedure::OneRestart`] assume a relay for the inter-broker listener.
     pub relays: BTreeMap<String, SecurityProtocol>,
-    /// The name of their own listener, in upper case.
+    /// The name of the controllers' own listener, in upper case.
     pub own_listener: String,
-    /// The listeners for which they have a keytab, by name in upper case.
+    /// The listeners for which the controllers have a keytab, by name in upper case.
     pub kerberos: BTreeMap<String, KerberosService>,
-    /// The listeners whose keytab did not open a ticket from the KDC, each with the reason.
+    /// The listeners whose keytab could not decrypt a ticket from the KDC, each with the reason.
     pub refused_keytabs: BTreeMap<String, String>,
-    /// The hosts at which brokers find them, each with its addresses. Empty if they are not known yet.
+    /// The hosts at which brokers find the controllers, each with its addresses. Empty if the hosts are not known yet.
     pub hosts: BTreeMap<String, Vec<IpAddr>>,
-    /// The same for each of their relays, with the host that it binds, by the name of the brokers' listener in upper
-    /// case. A host without addresses could not be resolved.
+    /// The hosts that each relay binds, with their addresses, by the name of the brokers' listener in upper case. A
+    /// host without addresses could not be resolved.
     pub relay_hosts: BTreeMap<String, BTreeMap<String, Vec<IpAddr>>>,
-    /// The relays that are advertised with other hosts than the one between brokers, or with a port that they don't
-    /// bind.
+    /// The relays with address translation: they advertise other hosts than the inter-broker relay does, or a port that
+    /// they don't bind.
     pub translated_relays: BTreeSet<String>,
-    /// Whether the operator has accepted that only named users are served where a Java class would decide.
+    /// Whether the operator has accepted that the controllers serve only the users named in their file, because they
+    /// can't run the brokers' custom authorizer or principal builder.
     pub accepts_named_users: bool,
-    /// Whether the file names the users as which brokers log in, for that case.
+    /// Whether the file names the users that the brokers log in as, which is needed with such a custom class.
     pub names_broker_users: bool,
     /// The listeners, in upper case, whose relays the operator has declared to be firewalled like the brokers' own
     /// ports.
     pub firewalled: BTreeSet<String>,
-    /// The addresses at which they listen for each other without TLS, although the file does not ask for that.
+    /// The addresses at which the controllers listen for each other without TLS, unless the file explicitly asks for
+    /// plaintext.
     pub unprotected_peer_addresses: BTreeSet<String>,
-    /// The settings in their file that brokers have too.
+    /// The settings in the controllers' file that brokers have too.
     pub file: BrokerSettings,
-    /// The settings in the file of any one broker, which stand for the values that running brokers hide; empty without
-    /// such a file.
+    /// The settings in the controllers' copy of one broker's file. They supply the values that running brokers hide.
+    /// Empty if there is no such copy.
     pub broker_file: ClusterSettings,
-    /// Whether `User:ANONYMOUS` is a super user at the brokers, by that file or because the operator has accepted
-    /// `super.users` by name.
+    /// Whether `User:ANONYMOUS` is a super user at the brokers, according to `broker_file`, or because the operator has
+    /// accepted `super.users` by name.
     pub is_anonymous_super_user_at_brokers: bool,
-    /// The super users of their authorizer; `None` if they have no authorizer.
+    /// The super users of the controllers' authorizer; `None` if they have no authorizer.
     pub super_users: Option<BTreeSet<KafkaPrincipal>>,
     /// Whether the file has `authorizer.class.name`, perhaps without a value.
     pub names_authorizer: bool,
-    /// The user as which Kafka's controllers will log in at each other, or why there is none; `None` if that is not
-    /// known.
+    /// The principal that Kafka's controllers will have when they connect to each other, or why there is none; `None`
+    /// if that is not known.
     pub principal: Option<Result<KafkaPrincipal, MissingFact>>,
-    /// A host in `controller.quorum.voters` that the certificate at their own listener does not name, although Kafka
-    /// will verify that.
+    /// A host in `controller.quorum.voters` that is missing from the certificate of the controllers' own listener,
+    /// although Kafka will verify host names.
     pub uncertified_host: Option<String>,
-    /// The files that they need and only the operator can supply, each with how.
+    /// The files that the controllers need and that only the operator can supply, each with instructions.
     pub missing_files: BTreeMap<String, String>,
     /// What could not be tried on this machine, such as a keytab that is elsewhere: its name, and the reason.
     pub unchecked: BTreeMap<String, String>,
@@ -206,7 +209,7 @@ impl Default for ControllerFacts {
 }
 
 impl ControllerFacts {
-    /// The protocol that they use at a listener with this name.
+    /// The security protocol that the controllers use at the listener with this name.
     pub(crate) fn protocol_at(&self, listener: &str) -> SecurityProtocol {
         self.relays.get(listener).copied().or(self.file.protocol_of(listener)).unwrap_or(SecurityProtocol::PLAINTEXT)
     }
@@ -217,15 +220,15 @@ impl ControllerFacts {
 pub struct ZooKeeperFacts {
     /// Whether another migration is under way, or has left traces.
     pub traces: MigrationTraces,
-    /// The names in `/brokers/ids` that belong to a session. Kafka's are numbers.
+    /// The children of `/brokers/ids` that are ephemeral, and so belong to a session. Kafka names them by broker id.
     pub alive: Vec<String>,
-    /// The names there that belong to none.
+    /// The children of `/brokers/ids` that belong to no session.
     pub ownerless: Vec<String>,
-    /// The registrations there.
+    /// The brokers' registrations in `/brokers/ids`.
     pub registrations: BTreeMap<NodeId, BrokerPresence>,
     /// A summary of the access lists of the znodes.
     pub access_lists: AccessLists,
-    /// Any one resource that has Kafka's access control entries, if there is one.
+    /// An example of a resource that has Kafka ACLs; `None` if there are no ACLs.
     pub guarded_resource: Option<String>,
     /// The znodes that can't be copied, with the reasons.
     pub problems: Vec<ImportProblem>,
@@ -234,7 +237,7 @@ pub struct ZooKeeperFacts {
     /// The topics that the brokers' controller has been deleting for unusually long; only checked before a
     /// takeover.
     pub stuck_deletions: BTreeSet<String>,
-    /// The brokers on which such a topic has replicas, as far as that was read.
+    /// For each topic in `stuck_deletions`, the brokers that have its replicas, as far as that was read.
     pub replicas_of_deletions: BTreeMap<String, BTreeSet<NodeId>>,
     /// Znodes that are not Kafka's, which means that other programs use this ZooKeeper.
     pub foreign_znodes: Vec<String>,
@@ -251,7 +254,7 @@ pub enum ControllerRoleHolder {
     Broker(NodeId),
     /// A KRaft controller, as during a migration.
     KRaft(NodeId),
-    /// None: the znode names this id, but belongs to no session.
+    /// Nobody: `/controller` names this id, but belongs to no session.
     Orphaned(NodeId),
 }
 
@@ -295,28 +298,28 @@ pub enum BrokerMode {
 pub struct BrokerFacts {
     /// The brokers that run.
     pub running: BTreeSet<NodeId>,
-    /// Their modes, as far as the log or they themselves show them. Any other has the mode that the
-    /// [`MigrationProcedure`] begins with.
+    /// The mode of each broker, as far as the log or the broker itself shows it. A broker that is missing here is
+    /// assumed to be in the mode that the [`MigrationProcedure`] begins with.
     pub modes: BTreeMap<NodeId, BrokerMode>,
-    /// The protocol of each listener that those in ZooKeeper mode have registered.
+    /// For each broker in ZooKeeper mode, the security protocol of each listener that it has registered.
     pub listeners: BTreeMap<NodeId, BTreeMap<String, SecurityProtocol>>,
-    /// The settings of those that have answered.
+    /// The settings of the brokers that have answered.
     pub settings: BTreeMap<NodeId, BrokerSettings>,
-    /// Those that refuse to show their settings, with their error messages.
+    /// The brokers that refuse to show their settings, with their error messages.
     pub denied: BTreeMap<NodeId, String>,
-    /// Those that could not be asked, with the reason.
+    /// The brokers that could not be asked, with the reason.
     pub query_failures: BTreeMap<NodeId, String>,
     /// Listeners that can't be connected to from here: the broker, the address, and the reason.
     pub unreachable: Vec<(NodeId, String, String)>,
-    /// The release of each, as far as they have answered.
+    /// The release of each broker that has answered.
     pub releases: BTreeMap<NodeId, BrokerRelease>,
-    /// The same for `inter.broker.protocol.version`.
+    /// The `inter.broker.protocol.version` of each broker that has answered.
     pub protocols: BTreeMap<NodeId, ProtocolVersion>,
-    /// The dynamic `listener.security.protocol.map` of those that have one.
+    /// The dynamic `listener.security.protocol.map` of each broker that has one.
     pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
-    /// Their configuration files, as far as they are known.
+    /// The brokers' configuration files, as far as they are known.
     pub files: Vec<BrokerFile>,
-    /// The groups of each, if they were asked for.
+    /// The groups that each broker coordinates, if they were asked for.
     pub groups: BTreeMap<NodeId, Result<CoordinatedGroups, MissingFact>>,
 }
 
@@ -344,7 +347,7 @@ pub struct BrokerFile {
 }
 
 impl BrokerFile {
-    /// The file as something of its broker, if it has the id.
+    /// The subject of a finding about this file. If the file has a broker id, the finding is attributed to that broker.
     pub(crate) fn subject(&self) -> FindingSubject {
         match self.config.id() {
             Some(id) => FindingSubject::of_broker(id, &self.name),
@@ -354,7 +357,7 @@ impl BrokerFile {
 }
 
 impl BrokerFacts {
-    /// Notes the listeners in these registrations.
+    /// Records the listeners in these registrations.
     pub fn add_listeners(&mut self, registrations: &BTreeMap<NodeId, BrokerPresence>) {
         for (id, broker) in registrations {
             let known = broker
@@ -365,8 +368,8 @@ impl BrokerFacts {
         }
     }
 
-    /// Notes how a broker has answered the question for its settings: as `kafka_wire::client::describe_broker`
-    /// returns it.
+    /// Records a broker's answer to the request for its settings, in the form that
+    /// `kafka_wire::client::describe_broker` returns.
     pub fn add_answer(&mut self, id: NodeId, answer: Result<Result<BrokerSettings, SettingsDenied>, ChannelError>) {
         match answer {
             Ok(Ok(settings)) => {
@@ -379,7 +382,7 @@ impl BrokerFacts {
         }
     }
 
-    /// The oldest of their releases, if brokers in KRaft mode need the agent because of it.
+    /// The oldest release among the brokers, if it is so old that brokers in KRaft mode need the agent beside it.
     pub fn old_release(&self) -> Option<BrokerRelease> {
         self.releases.values().min().copied().filter(|release| release.needs_agent())
     }
@@ -389,13 +392,14 @@ impl BrokerFacts {
         self.files.iter().map(|file| &file.config).find(|config| config.id() == Some(id))
     }
 
-    /// The highest `min.insync.replicas` in their answers and files.
+    /// The highest `min.insync.replicas` in the brokers' answers and files.
     pub fn min_in_sync(&self) -> Option<usize> {
         let in_files = self.files.iter().filter_map(|file| file.config.min_in_sync());
         self.settings.values().filter_map(BrokerSettings::min_in_sync).chain(in_files).max()
     }
 
-    /// The settings of each broker that has answered, and of each file that belongs to none of those.
+    /// The settings of every broker that is known: from its answer if it has answered, and otherwise from its file.
+    /// Each comes with a subject for findings, and with the broker's id if that is known.
     pub(crate) fn known_settings(&self) -> impl Iterator<Item = (FindingSubject, Option<NodeId>, BrokerSettings)> {
         let live = self.settings.iter().map(|(id, settings)| (FindingSubject::from(*id), Some(*id), settings.clone()));
         let others =
@@ -409,7 +413,7 @@ impl BrokerFacts {
 pub struct LogDirectoryFacts {
     /// The brokers' files with a directory that can't be read, each with the reason.
     pub unreadable: Vec<(String, String)>,
-    /// Why a broker in KRaft mode would not start on them.
+    /// The reasons why a broker in KRaft mode would not start on these directories.
     pub problems: Vec<String>,
     /// Directories that no broker has used yet: what is missing, and how to add it.
     pub unprepared: Vec<(String, String)>,
@@ -417,7 +421,7 @@ pub struct LogDirectoryFacts {
     pub without_topic_id: Vec<String>,
     /// The replicas that the metadata does not have, each with its broker and its path.
     pub strays: Vec<(NodeId, String)>,
-    /// Their topics, if the metadata has nothing of them at all.
+    /// The topics of stray replicas that are missing from the metadata altogether.
     pub lost_topics: BTreeSet<String>,
 }
 
@@ -427,8 +431,8 @@ impl LogDirectoryFacts {
         !(self.problems.is_empty() && self.without_topic_id.is_empty() && self.strays.is_empty())
     }
 
-    /// Keeps only the differences that a `second` reading of both sides has too. The two sides are read at different times, so a topic
-    /// that comes or goes in between looks like a difference.
+    /// Keeps only the differences that the `second` comparison has found too. The directories and the metadata are read
+    /// at different times, so a topic that is created or deleted in between looks like a difference.
     pub fn keep_confirmed(&mut self, second: &Self) {
         fn keep_common<T: Ord>(first: &mut Vec<T>, second: &[T]) {
             let second = BTreeSet::from_iter(second);
@@ -444,25 +448,25 @@ impl LogDirectoryFacts {
 /// What the machine of a broker or a controller shows. A value is `None` only if one of the faults explains why.
 #[derive(Debug, Clone, Default)]
 pub struct MachineFacts {
-    /// Its name.
+    /// The machine's host name.
     pub host: String,
-    /// The broker on it that is meant; `None` for a controller.
+    /// The broker that these facts are about; `None` for a controller's machine.
     pub broker: Option<NodeId>,
-    /// By how much its clock differs from that of the operator's machine, at least.
+    /// A lower bound for the difference between its clock and that of the operator's machine.
     pub clock_skew_seconds: Option<u64>,
     /// The free space where the metadata log will be.
     pub free_mib: Option<u64>,
     /// The version of Kafka in the new release's folder, for example `4.4.0`.
     pub release: Option<String>,
-    /// What its broker has counted, or why that can't be read; `None` unless one runs there in ZooKeeper mode.
+    /// The broker's request counts, or why they can't be read; `None` unless a broker runs there in ZooKeeper mode.
     pub requests: Option<Result<RequestCounts, MissingFact>>,
     /// The memory that is available there.
     pub available_mib: Option<u64>,
-    /// The file for Log4j 1 that its broker keeps with the new release.
+    /// The Log4j 1 configuration file that the broker will keep using with the new release.
     pub logging_file: Option<String>,
     /// How its broker is monitored, and what to do so that the controllers are too.
     pub monitoring: Vec<MonitoringAdvice>,
-    /// What will change for its server, as the lines of a diff. Brokers that are alike have the same.
+    /// What will change for the server, as the lines of a diff. Brokers that are set up alike have the same lines.
     pub changes: Vec<String>,
     /// What was tried there, and has failed.
     pub faults: Vec<MachineFault>,
@@ -480,11 +484,11 @@ pub struct MonitoringAdvice {
 /// The requests that a broker has answered since its start.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RequestCounts {
-    /// How long it has run.
+    /// The broker's uptime.
     pub uptime: Duration,
-    /// By Kafka's name of the request, such as `Produce`, and its version.
+    /// The counts, by Kafka's name of the request, such as `Produce`, and by its API version.
     pub by_version: BTreeMap<(String, i16), RequestCount>,
-    /// The software that has connected, with the connections that it has now.
+    /// The client software that has connected, each with its present number of connections.
     pub connections: BTreeMap<ClientSoftware, u64>,
 }
 
@@ -524,21 +528,20 @@ pub enum MachineFault {
         /// What to do.
         remedy: String,
     },
-    /// It does not run systemd, and the operator has no other commands.
+    /// The machine does not run systemd, and the operator has configured no other commands to start and stop servers.
     NoSystemd,
     /// The new release is not there.
     NoRelease,
     /// A tool of the new release does not start; this is the end of its output.
     ReleaseDoesNotRun(String),
-    /// Kafka's controller does not work with its authorizer or principal builder: the user as which it has logged in,
-    /// and its last error.
+    /// Kafka's controller failed its smoke test with the custom authorizer or principal builder.
     PluginTestFailed {
         /// The user as which brokers and controllers log in there.
         user: String,
         /// The last error that it has logged.
         why: String,
     },
-    /// Such a class loads in the new release, but fails with this error of Java when it is used.
+    /// The authorizer or principal builder loads in the new release, but fails with this Java error when it is used.
     PluginBroken(String),
     /// The file for KRaft mode can't be made, or the new release refuses it, for this reason.
     ConfigRefused(String),
@@ -553,7 +556,7 @@ pub enum MachineFault {
         /// What to do.
         remedy: String,
     },
-    /// The same for a launch that works, but differs from the old one.
+    /// The broker's new launch works, but differs from the old one.
     LaunchChanges {
         /// What differs.
         cause: String,
@@ -580,7 +583,7 @@ pub enum MachineFault {
         /// What to do.
         remedy: String,
     },
-    /// It can't connect to this `host:port`.
+    /// The machine can't connect to this `host:port`.
     ClosedPort(String),
     /// This could not be tried, with the reason.
     NotChecked(String),

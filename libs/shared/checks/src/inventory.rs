@@ -30,8 +30,8 @@ impl ClientSoftware {
         self.name != NO_NAME
     }
 
-    /// Whether a broker's entry for it, with this many connections, shows a client. Every connection has no name at first, so an
-    /// entry without a name shows one only while it is connected.
+    /// Whether a broker's metric for this software, with this many connections, is evidence of a client. Every
+    /// connection starts without a name, so the entry for unnamed software counts only while it has connections.
     pub fn shows_client(&self, connections: u64) -> bool {
         self.is_named() || connections > 0
     }
@@ -53,14 +53,14 @@ impl fmt::Display for ClientSoftware {
     }
 }
 
-/// What the brokers show of their clients before a migration.
+/// What the brokers report about their clients before a migration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct ClientInventory {
     /// The software that has connected since the brokers' starts, by listener.
     pub software: Vec<SoftwareEntry>,
     /// The groups that have members.
     pub groups: Vec<GroupEntry>,
-    /// How many more groups have none.
+    /// The number of groups without members, which are not listed.
     pub empty_groups: usize,
     /// What could not be seen, each with the reason.
     pub unseen: Vec<String>,
@@ -69,7 +69,7 @@ pub struct ClientInventory {
 /// One kind of software at one listener.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct SoftwareEntry {
-    /// Which, and where.
+    /// The software and the listener.
     #[serde(flatten)]
     pub software: ClientSoftware,
     /// How many connections it has to all brokers now. A job that has ended has none.
@@ -98,6 +98,7 @@ impl ClientInventory {
             inventory.software.push(SoftwareEntry { software: software.clone(), connections, outlook });
         }
 
+        // The brokers for which something could not be seen, by the description of what is missing.
         let mut gaps = BTreeMap::<String, Vec<_>>::new();
         for machine in &facts.machines {
             match (machine.broker, &machine.requests) {
@@ -145,7 +146,7 @@ impl ClientInventory {
     }
 }
 
-/// The software of all brokers, with its connections.
+/// The client software that any broker has seen, with the sum of its connections to all brokers.
 pub(crate) fn sum_connections(facts: &ClusterFacts) -> BTreeMap<&ClientSoftware, u64> {
     let mut all = BTreeMap::<_, u64>::new();
     for counts in facts.machines.iter().filter_map(|machine| machine.requests.as_ref()?.as_ref().ok()) {
@@ -158,8 +159,9 @@ pub(crate) fn sum_connections(facts: &ClusterFacts) -> BTreeMap<&ClientSoftware,
     all
 }
 
-/// What Kafka 4 does to this software with each login that its listener offers; `None` stands for one that was not measured, such as
-/// Kerberos. If the listener's settings are not known, it may offer any.
+/// Predicts whether Kafka 4 serves this software, once for each login method that its listener offers. The login `None`
+/// stands for a method that was not measured, such as Kerberos. If the listener's settings are not known, all measured
+/// methods are assumed.
 pub(crate) fn predict_logins(
     software: &ClientSoftware,
     facts: &ClusterFacts,

@@ -1,4 +1,4 @@
-//! Whole commands of Kafka's tools for one cluster, and the files that they read.
+//! Builds ready-to-run commands of Kafka's tools for the remedies of findings, and the files that those commands read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,8 @@ pub(crate) struct KafkaTools {
 }
 
 impl KafkaTools {
-    /// Takes a listener without a login, if there is one.
+    /// Chooses a bootstrap address among the brokers' listeners, preferring one with PLAINTEXT, which needs no client
+    /// settings.
     pub(crate) fn of(facts: &ClusterFacts) -> Self {
         let listeners = facts.zookeeper.registrations.values().flat_map(|broker| broker.endpoints.values());
         let chosen = listeners
@@ -39,7 +40,8 @@ impl KafkaTools {
         command
     }
 
-    /// With `--additional` it replaces a move that is stuck, and is not refused beside others.
+    /// The command that executes the reassignment in `file`. With `--additional` it replaces a reassignment that is
+    /// stuck, and is not refused while others are running.
     pub(crate) fn reassign(&self, file: &RemedyFile) -> ShellCommand {
         let tool = self.begin("kafka-reassign-partitions.sh", "--command-config");
         shell_command!("{} --execute --additional --reassignment-json-file {}", tool, file.path)
@@ -61,7 +63,8 @@ impl KafkaTools {
         )
     }
 
-    /// `entity` is such as `--entity-type topics --entity-name orders`, and `change` such as `--delete-config retention.ms`.
+    /// A `kafka-configs.sh --alter` command. For example, `entity` is `--entity-type topics --entity-name orders`, and
+    /// `change` is `--delete-config retention.ms`.
     pub(crate) fn alter_configs(&self, entity: &ShellCommand, change: &ShellCommand) -> ShellCommand {
         shell_command!("{} --alter {} {}", self.begin("kafka-configs.sh", "--command-config"), entity, change)
     }
@@ -93,9 +96,10 @@ pub(crate) fn write_partitions(name: &str, partitions: &[PlannedPartition<'_>]) 
     name_file(name, format!("{{\"version\": 1, \"partitions\": [\n  {rows}\n]}}\n"))
 }
 
-/// Chooses running brokers for new replicas: another rack if there is one, and then the broker with the fewest replicas.
+/// Chooses running brokers for new replicas. It prefers a rack that the partition does not use yet, then a broker that
+/// is already in the ISR, and then the broker with the fewest replicas.
 pub(crate) struct ReplicaPlanner<'a> {
-    /// The rack of each running broker, and how many replicas it has with those that were planned.
+    /// The rack of each running broker, and its number of replicas, including the planned ones.
     brokers: BTreeMap<NodeId, (Option<&'a str>, usize)>,
 }
 
@@ -109,8 +113,9 @@ impl<'a> ReplicaPlanner<'a> {
         Self { brokers }
     }
 
-    /// The partition's replicas on running brokers, and new ones until there are as many as it is meant to have, and `at_least` this
-    /// many. There are fewer if the brokers run out.
+    /// Plans a partition's replicas. It keeps those on running brokers, unless they are being removed. Then it adds new
+    /// ones up to the partition's replication factor, or up to `at_least` if that is more. The result is shorter if
+    /// there are too few brokers.
     pub(crate) fn plan(&mut self, partition: &PartitionRegistration, at_least: usize) -> Vec<NodeId> {
         let mut replicas =
             Vec::from_iter(partition.replicas.iter().copied().filter(|id| !partition.removing_replicas.contains(id)));
@@ -118,9 +123,12 @@ impl<'a> ReplicaPlanner<'a> {
         replicas.retain(|id| self.brokers.contains_key(id));
         while replicas.len() < wanted {
             let racks: BTreeSet<_> = replicas.iter().filter_map(|id| self.brokers.get(id)?.0).collect();
-            // A broker that the partition was to leave has its messages already.
+            // The lowest weight wins. A broker in the ISR is preferred although a reassignment is removing it, because
+            // it already has the messages.
             let weigh = |id: &NodeId, (rack, count): &(Option<&str>, usize)| {
-                (rack.is_some_and(|rack| racks.contains(rack)), !partition.isr.contains(id), *count)
+                let is_rack_used = rack.is_some_and(|rack| racks.contains(rack));
+                let lacks_messages = !partition.isr.contains(id);
+                (is_rack_used, lacks_messages, *count)
             };
             let others = self.brokers.iter_mut().filter(|(id, _)| !replicas.contains(id));
             let Some((id, (_, count))) = others.min_by_key(|(id, broker)| weigh(id, broker)) else { break };

@@ -11,18 +11,20 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// Partitions that need all their replicas: clients can't write to them, or perhaps not even read them, while a broker
 /// with one of them is down. `min_in_sync` is the `min.insync.replicas` in the brokers' files, which applies where
-/// nothing else is configured. The topics of the proof don't count, because they have no clients.
+/// nothing else is configured. The topics that the takeover creates for its test are left out, because they have no
+/// clients.
 pub fn without_spare_replica(
     image: &MetadataImage,
     min_in_sync: Option<usize>,
 ) -> impl Iterator<Item = (&str, PartitionId, &PartitionRegistration)> {
-    let of_all = MinInSync::of(image, min_in_sync);
-    let mut small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
+    let limits = MinInSync::of(image, min_in_sync);
+    let mut candidates: BTreeSet<_> = image.topics().tally().topics_with_replicas(limits.highest()).collect();
     for topic in proof_topics(image) {
-        small.remove(&topic);
+        candidates.remove(&topic);
     }
-    small.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?))).flat_map(move |(topic, name)| {
-        let min_in_sync = of_all.of_topic(name);
+    let named = candidates.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?)));
+    named.flat_map(move |(topic, name)| {
+        let min_in_sync = limits.of_topic(name);
         let partitions = image.topics().partitions(topic);
         let without_spare = partitions.filter(move |(_, partition)| partition.replicas.len() <= min_in_sync);
         without_spare.map(move |(number, partition)| (&**name, number, &**partition))
@@ -52,13 +54,13 @@ impl<'a> MinInSync<'a> {
         configs.get(MIN_IN_SYNC)?.trim().parse().ok()
     }
 
-    /// No topic needs more than this.
+    /// An upper bound for the `min.insync.replicas` of all topics.
     fn highest(&self) -> usize {
         let configured = self.image.configs().values().filter_map(|configs| Self::parse_from_configs(&configs.0));
         configured.fold(self.by_default.max(1), usize::max)
     }
 
-    /// The number for a topic.
+    /// The `min.insync.replicas` that applies to a topic.
     pub fn of_topic(&self, name: &Arc<str>) -> usize {
         Self::configured(self.image, &ConfigResource::topic(name.clone())).unwrap_or(self.by_default).max(1)
     }

@@ -13,7 +13,7 @@ pub struct AuditEntry {
     pub at_ms: i64,
     /// Who asked, for example `root@ops1`.
     pub operator: String,
-    /// What was asked for, with what was accepted.
+    /// What was asked for, including the findings that the operator accepted.
     pub command: String,
     /// The brokers that may be restarted.
     pub brokers: Vec<i32>,

@@ -16,7 +16,7 @@ use crate::message::{
 };
 use crate::socket;
 
-/// A controller that sends nothing for this long hangs or is dead, because it reports every second while it works.
+/// A controller that sends nothing for this long is hung or dead, because it reports every second while it works.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Every message begins with its version.
 const MESSAGE_START: &[u8] = b"{\"v\":";
@@ -89,11 +89,11 @@ pub async fn ask_over<T: DeserializeOwned>(
     mut progress: impl FnMut(RequestProgress),
 ) -> Result<T, NoAnswer> {
     let lost = |error: io::Error| NoAnswer::Lost(error.to_string());
-    // The writing half stays open until the answer is there, because the controller takes its end for a disconnect.
+    // Keep the writing half open until the answer has come, because the controller treats EOF as a disconnect.
     let (reader, mut writer) = tokio::io::split(Box::pin(stream));
     let line = to_line(&SignedRequest { operator: Some(operator()), request })?;
     match async { writer.write_all(&line).await.and(writer.flush().await) }.await {
-        // The other end may have answered without reading it.
+        // The other end may have answered and closed without reading the request.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(lost)?,
     }
@@ -132,7 +132,7 @@ pub async fn ask_over<T: DeserializeOwned>(
     }
 }
 
-/// Whether a controller listens for the data directory that `path` is, or that it lies in (up to two levels above it).
+/// Whether a controller listens on the socket of `path`, or of one of the two directories above it.
 pub async fn is_held(path: &Path) -> bool {
     for dir in path.ancestors().take(3) {
         if UnixStream::connect(socket::find(dir)).await.is_ok() {

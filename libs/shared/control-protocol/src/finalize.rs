@@ -1,4 +1,4 @@
-//! The point of no return.
+//! The reports of a finalization, which is the point of no return.
 
 use serde::{Deserialize, Serialize};
 

@@ -22,7 +22,7 @@ pub struct HandOverReport {
     pub dry_run: bool,
     /// End of the log (exclusive).
     pub end_offset: i64,
-    /// Controllers that have all of it.
+    /// Controllers that have the whole log.
     pub complete: Vec<i32>,
     /// Controllers that were unreachable.
     pub left_behind: Vec<i32>,
@@ -37,7 +37,7 @@ pub struct HandOverOutcome {
     pub leader: i32,
     /// The epoch in which it leads.
     pub epoch: i32,
-    /// Seconds until one of them led, counted from the stop of our controllers.
+    /// Seconds from the stop of our controllers until one of Kafka's controllers led.
     pub led_after_seconds: f64,
     /// How many partitions the brokers report to clients.
     pub partitions: usize,

@@ -30,8 +30,8 @@ pub enum ControlRequest {
     Status,
     /// A few figures, at a cost that does not grow with the cluster, so that they can be polled often.
     Health,
-    /// Take over brokers that run without migration settings, and wait until they have shown that they work with the
-    /// controllers, or have their own one back.
+    /// Take over brokers that run without migration settings. Wait until they have shown that they work with the
+    /// controllers, or until the controller role has gone back to a broker.
     TakeOver {
         /// How to take them over.
         order: TakeoverRequest,
@@ -50,7 +50,7 @@ pub enum ControlRequest {
         question: RollQuestion,
         /// Who restarts them, for other operators.
         by: String,
-        /// For how long, if less than ten minutes will do, because the permit is renewed.
+        /// How long the permit is valid, if less than the default of ten minutes is enough because it is renewed.
         valid_for: Option<std::time::Duration>,
     },
     /// Keep other operators out while a broker is restarted before the takeover.
@@ -67,7 +67,7 @@ pub enum ControlRequest {
         /// Who has them.
         by: String,
     },
-    /// Record where the cluster is going.
+    /// Record whether the cluster is being migrated or rolled back.
     SetDirection {
         /// The new direction.
         direction: RollDirection,
@@ -77,7 +77,7 @@ pub enum ControlRequest {
         /// The broker's id.
         broker: NodeId,
     },
-    /// This operator's restarts are over, or won't happen after all.
+    /// Give up this operator's permits, because the restarts are over, or won't happen after all.
     ReturnPermits {
         /// Who has them.
         by: String,
@@ -127,7 +127,7 @@ pub enum ControlRequest {
     HandOver {
         /// The release that takes over.
         release: KafkaRelease,
-        /// Whether to check only if it is possible.
+        /// Whether to check only that it is possible, without handing over.
         dry_run: bool,
         /// What the operator accepts.
         #[serde(default)]
@@ -291,7 +291,7 @@ impl ControlResponse {
     }
 }
 
-/// The line with which a process between a client and a controller ends a request that it can't pass on.
+/// The line with which a proxy between a client and a controller fails a request that it can't pass on.
 ///
 /// # Errors
 /// The failure's fields can't be written as JSON.

@@ -7,13 +7,13 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde::{Deserialize, Serialize};
 
-/// The brokers, by the mode in which they were last started. One that is known only by its replicas is down, and still
-/// to be restarted.
+/// The brokers, by the mode in which they were last started. A broker that is known only from replica assignments
+/// counts as down, and as still to be restarted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ModeLists", into = "ModeLists")]
 pub struct BrokerModes(BTreeMap<NodeId, RegisteredMode>);
 
-/// How the log has a broker. One that is fenced is down, or still starting.
+/// The mode in which the log shows a broker. A fenced broker is down, or still starting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RegisteredMode {
     /// It serves in ZooKeeper mode.
@@ -70,12 +70,12 @@ impl BrokerModes {
         self.0.get(&id).copied()
     }
 
-    /// The brokers in such a mode, in the order of their ids.
-    pub fn list(&self, is_meant: impl Fn(RegisteredMode) -> bool) -> Vec<NodeId> {
-        self.0.iter().filter(|(_, mode)| is_meant(**mode)).map(|(id, _)| *id).collect()
+    /// The brokers whose mode matches, in the order of their ids.
+    pub fn list(&self, matches_mode: impl Fn(RegisteredMode) -> bool) -> Vec<NodeId> {
+        self.0.iter().filter(|(_, mode)| matches_mode(**mode)).map(|(id, _)| *id).collect()
     }
 
-    /// Whether every broker runs in KRaft mode. One that was stopped for its restart does not, and there must be one.
+    /// Whether there is at least one broker, and all are unfenced in KRaft mode.
     pub fn are_all_back(&self) -> bool {
         !self.0.is_empty() && self.0.values().all(|mode| *mode == RegisteredMode::InKraftMode)
     }

@@ -42,17 +42,17 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
-    /// Whether something was received from it just now.
+    /// Whether a message was received from it in the last three seconds.
     pub fn is_in_step(&self) -> bool {
         matches!(self.silent_ms, Some(..IN_STEP_MS))
     }
 }
 
 impl QuorumReport {
-    /// The members from which nothing was received just now, a sentence for each, long before one of them is called
-    /// silent.
+    /// A sentence for each member that has sent nothing in the last three seconds. That is much sooner than
+    /// [`SILENT_MS`].
     pub fn describe_silent_members(&self) -> Vec<String> {
-        let word = |member: &MemberReport| {
+        let describe = |member: &MemberReport| {
             let silence = match member.silent_ms {
                 _ if member.is_in_step() => return None,
                 Some(silent) => format!("has sent nothing for {} s", silent / 1000),
@@ -60,6 +60,6 @@ impl QuorumReport {
             };
             Some(format!("controller {} at {} {silence}: check its log, and start it", member.id, member.address))
         };
-        self.members.iter().filter_map(word).collect()
+        self.members.iter().filter_map(describe).collect()
     }
 }

@@ -67,7 +67,7 @@ pub struct RollbackReport {
     pub steps: Vec<RollbackStep>,
     /// What `/controller_epoch` held before.
     pub epoch_before: Option<i32>,
-    /// What it was, or is to be, raised to; `None` if it stays.
+    /// What the epoch was, or is to be, raised to; `None` if it is not changed.
     pub epoch_raised: Option<i32>,
     /// What `/controller_epoch` holds now.
     pub epoch: Option<i32>,
@@ -75,7 +75,7 @@ pub struct RollbackReport {
     pub partition_epoch_max: Option<i32>,
     /// Znodes that were, or are to be, deleted.
     pub removed: Vec<String>,
-    /// The file with the copy of them.
+    /// The file with a copy of the removed znodes.
     pub kept_in: Option<String>,
     /// How many partition states were read.
     pub partition_states: u64,
@@ -83,7 +83,7 @@ pub struct RollbackReport {
     pub versions_above: u64,
     /// Partitions whose znode has a version below their partition epoch.
     pub versions_below: u64,
-    /// The first of these partitions, a sentence for each.
+    /// The first few partitions whose znode version differs from their partition epoch, a sentence for each.
     pub restart: Vec<String>,
     /// Topics that were marked for deletion and stay, because their marks were, or are to be, removed.
     #[serde(default)]
@@ -97,13 +97,14 @@ pub struct RollbackReport {
     /// Brokers whose restart no controller has seen: as long as they run, a rollback is refused.
     #[serde(default)]
     pub unseen_restarts: Vec<i32>,
-    /// Brokers that may still have replicas of deleted topics, with their names if those are known.
+    /// Brokers that may still have replicas of deleted topics, each with the names of those topics, if they are known.
     #[serde(default)]
     pub leftover_replicas: BTreeMap<i32, BTreeSet<String>>,
-    /// Whether an earlier run had begun or finished the rollback. Replicas are then only left if that run overrode the objections.
+    /// Whether an earlier run had begun or finished the rollback. In that case replicas of deleted topics can be left
+    /// only if that run was forced despite the brokers.
     #[serde(default)]
     pub was_begun_before: bool,
-    /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
+    /// Empty topics that were created to test a broker, and that the rollback has left in ZooKeeper.
     #[serde(default)]
     pub leftover_topics: Vec<String>,
     /// Topics that brokers created meanwhile with replicas on a controller, and that the rollback has moved to brokers.
@@ -142,7 +143,7 @@ impl RollbackReport {
     }
 }
 
-/// What to tell the operator about the topics whose marks a rollback removes, if there are any.
+/// What to tell the operator about the topics whose deletion marks a rollback removes, if there are any.
 pub fn describe_kept_topics<'a>(topics: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
     let count = topics.len();
     if count == 0 {

@@ -20,7 +20,7 @@ pub const SOCKET_FILE: &str = "control.sock";
 /// The name of the file that contains the socket's path, if the socket can't be in the data directory.
 const POINTER_FILE: &str = "control.path";
 
-/// Bytes that a socket's path may have on every Unix: 104 with the closing zero on the smallest, less a little.
+/// A length of a socket's path that is safe on every Unix. The lowest limit is 104 bytes, including the closing zero.
 const PATH_BYTES_MAX: usize = 100;
 /// The prefix of the folder in which a socket is created. The folder is private, so that no other user can open the
 /// socket before its mode is set.
@@ -41,7 +41,7 @@ pub struct BoundSocket {
 impl Drop for BoundSocket {
     fn drop(&mut self) {
         for file in [Some(&self.socket), self.pointer.as_ref()].into_iter().flatten() {
-            // A later process may have its own there already, but not while we hold the directory's lock.
+            // The file can't belong to a later process, because we still hold the directory's lock.
             if let Err(error) = fs::remove_file(file) {
                 tracing::debug!("{} was not removed: {error}", file.display());
             }
@@ -67,8 +67,8 @@ pub fn bind_socket(data_dir: &Path) -> Result<(UnixListener, BoundSocket), Failu
 
 fn bind_in(data_dir: &Path, temporary: &Path) -> io::Result<(UnixListener, BoundSocket)> {
     remove_left_overs(data_dir);
-    let near = create_private_folder(FOLDER_PREFIX, data_dir)?;
-    let staging_socket = near.path().join("s");
+    let staging_folder = create_private_folder(FOLDER_PREFIX, data_dir)?;
+    let staging_socket = staging_folder.path().join("s");
     if fits(&staging_socket) {
         let listener = bind_at(&staging_socket)?;
         let socket = data_dir.join(SOCKET_FILE);
@@ -76,12 +76,12 @@ fn bind_in(data_dir: &Path, temporary: &Path) -> io::Result<(UnixListener, Bound
         fs::rename(&staging_socket, &socket)?;
         return Ok((listener, BoundSocket { socket, pointer: None, _folder: None }));
     }
-    let far = create_private_folder(TEMP_FOLDER_PREFIX, temporary)?;
-    let socket = far.path().join(SOCKET_FILE);
+    let temp_folder = create_private_folder(TEMP_FOLDER_PREFIX, temporary)?;
+    let socket = temp_folder.path().join(SOCKET_FILE);
     let listener = bind_at(&socket)?;
     let pointer = data_dir.join(POINTER_FILE);
     write_private(&pointer, socket.as_os_str().as_bytes())?;
-    Ok((listener, BoundSocket { socket, pointer: Some(pointer), _folder: Some(far) }))
+    Ok((listener, BoundSocket { socket, pointer: Some(pointer), _folder: Some(temp_folder) }))
 }
 
 fn create_private_folder(prefix: &str, parent: &Path) -> io::Result<TempDir> {
@@ -97,10 +97,10 @@ fn bind_at(path: &Path) -> io::Result<UnixListener> {
 /// Removes what a killed process left: its socket, its pointer and the folders that the socket was in.
 fn remove_left_overs(data_dir: &Path) {
     if let Some(socket) = read_pointer(data_dir) {
-        let ours = socket.parent().filter(|folder| {
+        let temp_folder = socket.parent().filter(|folder| {
             folder.file_name().is_some_and(|name| name.as_bytes().starts_with(TEMP_FOLDER_PREFIX.as_bytes()))
         });
-        if let Some(folder) = ours {
+        if let Some(folder) = temp_folder {
             ignore(fs::remove_file(&socket));
             ignore(fs::remove_dir(folder));
         }

@@ -80,15 +80,16 @@ pub struct StatusReport {
     pub unrepresentable: Vec<String>,
     /// How many such things there are, listed or not.
     pub unrepresentable_count: u64,
-    /// What brokers have written to ZooKeeper and no log can hold: the first hundred items. Empty if the controller
-    /// is not running.
+    /// What brokers have written to ZooKeeper that the metadata log can't represent: the first hundred items. Empty if
+    /// the controller is not running.
     pub held_back: Vec<HeldBackReport>,
     /// How many such things there are, listed or not.
     pub held_back_count: u64,
     /// What old tools have requested in ZooKeeper and is not carried out; empty unless this controller dual-writes.
     #[serde(default)]
     pub ignored_requests: Vec<IgnoredRequestReport>,
-    /// What this controller has refused its clients, and what Kafka 4 will refuse them. Each controller has its own totals.
+    /// The client requests that this controller has refused, and those that Kafka 4 will refuse. Each controller has
+    /// its own totals.
     #[serde(default)]
     pub client_requests: ClientRequestCounts,
     /// How often this process found that another client had written where it was about to write.
@@ -115,7 +116,7 @@ pub struct StatusReport {
     /// Whether that takeover is a trial.
     #[serde(default)]
     pub on_trial: bool,
-    /// Where operators are taking the cluster.
+    /// Whether the cluster is being migrated or rolled back.
     #[serde(default)]
     pub direction: RollDirection,
     /// Whether a rollback or a hand-over has closed the log, so that no broker is served.
@@ -137,7 +138,7 @@ pub struct StatusReport {
     pub quorum: Option<QuorumReport>,
 }
 
-/// Something that brokers have written to ZooKeeper and no log can hold. It stays there unchanged.
+/// Something that brokers have written to ZooKeeper that the metadata log can't represent. It stays there unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldBackReport {
     /// The znode's path.
@@ -376,8 +377,8 @@ pub struct ServedReport {
     pub behind_records: i64,
     /// How long the oldest unanswered request has waited, in milliseconds; `None` if there is none.
     pub unanswered_ms: Option<i64>,
-    /// For which tasks the broker has not yet shown that it works with this controller, each as the rest of a sentence
-    /// that begins with "broker 1". Empty if it works with this controller.
+    /// What the broker has not yet shown in order to prove that it works with this controller, each as the rest of a
+    /// sentence that begins with "broker 1". Empty if it has shown everything.
     pub lacks: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ pub struct TakeoverRequest {
     /// How many seconds live brokers have after the takeover to show that they work with the new controller. If one
     /// doesn't, the controller role goes back.
     pub within_seconds: u64,
-    /// For a trial: how many seconds after every broker has shown it the role goes back.
+    /// For a trial: how many seconds after every broker has passed that test the controller role is given back.
     pub trial_seconds: Option<u64>,
     /// Brokers that need not show anything, and may be down or unreachable.
     pub without: BTreeSet<NodeId>,

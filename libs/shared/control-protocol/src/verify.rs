@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct FamilyReport {
     /// Znodes whose content was compared.
     pub compared: u64,
-    /// Compared znodes of which a part may differ.
+    /// Compared znodes of which a part is allowed to differ.
     pub masked: u64,
     /// Znodes that are not a part of the projection.
     pub ignored: u64,
@@ -31,7 +31,7 @@ impl From<FamilyCounts> for FamilyReport {
 pub struct DifferenceReport {
     /// The znode's path.
     pub path: String,
-    /// What the znode should contain by the image; `None` if it should not exist.
+    /// What the znode should contain according to the image; `None` if it should not exist.
     pub expected: Option<String>,
     /// What the znode contains; `None` if it is missing.
     pub found: Option<String>,

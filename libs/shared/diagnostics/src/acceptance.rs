@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Code;
 
-/// A finding that the operator accepts for one thing, such as `TOO_FEW_REPLICAS:orders`. A thing that ends in `*` stands for all
-/// that begin like it.
+/// A finding that the operator accepts for one thing, such as `TOO_FEW_REPLICAS:orders`. A trailing `*` in the thing
+/// matches any suffix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Acceptance {
@@ -17,7 +17,7 @@ pub struct Acceptance {
     thing: String,
 }
 
-/// Why a text is not an [`Acceptance`]. The message has the right form.
+/// Why a text is not an [`Acceptance`]. The message shows how to write one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidAcceptance(String);
@@ -77,7 +77,7 @@ impl From<Acceptance> for String {
 pub struct AcceptedFindings(BTreeSet<Acceptance>);
 
 impl AcceptedFindings {
-    /// Whether this is among them, by name or by a `*`.
+    /// Whether this acceptance is among them, either exactly or through a trailing `*`.
     pub fn includes(&self, Acceptance { code, thing }: &Acceptance) -> bool {
         self.0.iter().filter(|accepted| accepted.code == *code).any(|accepted| match accepted.thing.strip_suffix('*') {
             Some(prefix) => thing.starts_with(prefix),
@@ -90,7 +90,8 @@ impl AcceptedFindings {
         self.mentions(code) && self.includes(&Acceptance::new(code, thing))
     }
 
-    /// Whether `code` is accepted for everything, or else there are things, and it is accepted for each of them.
+    /// Whether `code` is accepted for each of `things`. If there are none, it must be accepted for everything, with
+    /// `*`.
     pub fn covers_each(&self, code: Code, things: impl IntoIterator<Item: fmt::Display>) -> bool {
         let mut things = things.into_iter().peekable();
         if self.covers_all(code) {

@@ -2,10 +2,10 @@
 
 use super::Failure;
 
-/// Runs such work off the async threads.
+/// Runs blocking work on a thread of its own, so that it does not stall the async threads.
 ///
 /// # Errors
-/// The error of the work, or `unfinished` with the reason if it panicked.
+/// The error of the work. If it panicked, a failure with the message `unfinished`.
 pub async fn run_blocking<T: Send + 'static>(
     unfinished: &str,
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,

@@ -27,7 +27,7 @@ impl Severity {
 
 macro_rules! codes {
     ($($name:ident = $text:literal, $severity:ident, $meaning:literal;)+) => {
-        /// The kind of a finding, with a stable name. The order is that of their weight.
+        /// The kind of a finding, with a stable name. The most harmful kinds sort first.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Code {
             $(#[doc = $meaning] $name),+
@@ -325,8 +325,8 @@ codes! {
 }
 
 impl Code {
-    /// The findings that an operator may accept, because only the operator can know that they do no harm; each with what it is
-    /// accepted for.
+    /// The findings that an operator may accept, because only the operator can know that they do no harm. Each has the
+    /// placeholder for the `THING` in `CODE:THING`.
     pub const ACCEPTABLE: [(Self, &'static str); 20] = [
         (Self::PasswordInClear, "LISTENER"),
         (Self::NamedUsersOnly, "CLASS"),

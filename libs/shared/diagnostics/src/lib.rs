@@ -73,7 +73,7 @@ impl Failure {
         Self::new(known.into_iter().find(|exit| exit.code() == code).unwrap_or(ExitStatus::Failed), what)
     }
 
-    /// A file could not be written.
+    /// Returns a function that turns an error from writing `file` into a failure with a next step, for `map_err`.
     pub fn unwritten(file: &Path) -> impl FnOnce(io::Error) -> Self {
         let what = format!("can't write {}", file.display());
         move |error| {
@@ -152,7 +152,7 @@ impl Failure {
         self.next(NextStep::by(action, text))
     }
 
-    /// Adds a value for programs.
+    /// Adds a field to the failure's JSON output.
     #[must_use]
     pub fn field(mut self, key: &str, value: impl serde::Serialize) -> Self {
         self.fields.insert(key.to_owned(), to_value(value));
@@ -166,13 +166,13 @@ impl Failure {
         self
     }
 
-    /// Names a reason for programs, with the code of a finding or a message (`docs/reference/codes.md`).
+    /// Adds the code of a finding or a message, by which scripts recognize a reason (`docs/reference/codes.md`).
     #[must_use]
     pub fn with_code(self, code: impl fmt::Display) -> Self {
         self.with_codes([code])
     }
 
-    /// The same for several.
+    /// Adds several codes; see [`Self::with_code`].
     #[must_use]
     pub fn with_codes(self, codes: impl IntoIterator<Item: fmt::Display>) -> Self {
         let mut all = BTreeSet::from_iter(self.list_codes());
@@ -251,7 +251,7 @@ pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
     words
 }
 
-/// The failure of a verb that ran on another machine, from the object that it has printed with `--json`.
+/// The failure of a command that ran on another machine, from the object that it has printed with `--json`.
 pub fn failure_of_object(object: &FailureFields) -> Failure {
     let texts = |key: &str| {
         object

@@ -9,9 +9,9 @@ use crate::{Acceptance, Code};
 /// A next step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextStep {
-    /// The step in words. It names no command of the program around the controller, and makes sense without one.
+    /// The step in words. It names no command, because a controller knows no command line, and makes sense without one.
     pub text: String,
-    /// What that program has to be asked for, if anything. It can show its command for that after `text`.
+    /// The action that carries the step out, if any. The command line shows its command for that after `text`.
     pub action: Option<OperatorAction>,
 }
 
@@ -40,7 +40,7 @@ impl From<&str> for NextStep {
 pub enum OperatorAction {
     /// Show the status of the controllers.
     ShowStatus,
-    /// Show the status of the one with this data directory.
+    /// Show the status of the controller with this data directory.
     ShowStatusOf(PathBuf),
     /// Show the records in this data directory or file.
     DumpLog(PathBuf),

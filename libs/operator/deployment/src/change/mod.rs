@@ -1,4 +1,4 @@
-//! Changes of a machine, as data, and the two who can make them.
+//! Describes changes to a machine as data, and has the two ways of making them.
 //!
 //! `hosts` plans each change once, as a list of `step`s. [`RootShell`] carries the steps out over `reach`, and
 //! [`OperatorTasks`] hands them to the operator. So both leave the same files, in the same order.
@@ -42,7 +42,8 @@ pub struct BrokerRestart {
     pub(crate) check_after_stop: Option<ShellCommand>,
     pub(crate) steps_after_stop: Vec<MachineStep>,
     pub(crate) start: String,
-    /// A second since 1970 that the machine's clock had reached by that moment of ours.
+    /// A reading of the machine's clock in seconds since 1970, and an instant of our clock by which it had reached that
+    /// value.
     pub(crate) clock: (u64, Instant),
 }
 
@@ -58,6 +59,6 @@ pub trait MachineChanger {
     /// Restarts a broker or hands that to the operator, as [`rollout::port::PreparedSwitch::run`] describes it.
     ///
     /// # Errors
-    /// As that.
+    /// The same errors as that method.
     async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure>;
 }

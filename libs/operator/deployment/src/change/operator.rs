@@ -186,7 +186,8 @@ impl PendingTask {
         Ok(())
     }
 
-    /// Some paths come from the machine, which must not choose where we write.
+    /// Where a file is kept in the operator's folder. The path is checked, because it may come from the machine, which
+    /// must not choose where we write.
     fn name_source(&self, path: &str) -> Result<String, Failure> {
         let host = &self.task.host;
         if !path.starts_with('/') || path.split('/').any(|part| part == "..") {
@@ -221,7 +222,8 @@ impl OperatorTasks {
         Ok(tasks)
     }
 
-    /// A stage may ask for the same change twice, and only the latest inspection of the machine counts.
+    /// Removes an earlier task for the same change. A stage may ask for it twice, and only the latest inspection of the
+    /// machine counts.
     fn withdraw(&self, change: &MachineChange) {
         let is_same = |task: &OperatorTask| task.host == change.machine.host && task.purpose == change.purpose;
         self.pending.borrow_mut().retain(|pending| !is_same(&pending.task));
@@ -239,7 +241,10 @@ impl MachineChanger for OperatorTasks {
         let mut pending = PendingTask::begin(&change);
         let mut is_needed = false;
         for (number, step) in steps.into_iter().enumerate() {
-            is_needed |= is_due(number, &output) && !matches!(step.action, StepAction::FollowUp(_));
+            let is_follow_up = matches!(step.action, StepAction::FollowUp(_));
+            if is_due(number, &output) && !is_follow_up {
+                is_needed = true;
+            }
             pending.add_step(number, step, &output)?;
         }
         if !is_needed {
@@ -299,7 +304,8 @@ impl MachineChanger for OperatorTasks {
     }
 }
 
-/// Many stop commands only send the signal, and Java has given up its files and ports only when its last thread has ended.
+/// A command that waits until the broker's process has ended. Many stop commands only send the signal, and Java
+/// releases its files and ports only when its last thread has ended.
 fn render_wait_for_end(process_id: &str, host: &str) -> Result<String, Failure> {
     let Ok(process_id) = process_id.parse::<u32>() else {
         return Err(Failure::failed(format!("{host} has not reported the id of the broker's process"))
@@ -310,7 +316,8 @@ fn render_wait_for_end(process_id: &str, host: &str) -> Result<String, Failure> 
     ))
 }
 
-/// The same steps again would not help a broker that has all its files.
+/// The failure for a broker that has all its new files but does not run. Handing out the same steps again would not
+/// help.
 fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failure {
     let host = &restart.preparation.machine.host;
     let old_process = parse_process(&output.nested("old-process").unwrap_or_default());

@@ -23,7 +23,7 @@ fn name_owner(rights: &FileRights) -> ShellCommand {
     }
 }
 
-/// Writes a file. One that `is_staged` keeps a temporary name until its step.
+/// The command that writes a file. If `is_staged`, the file keeps a temporary name until its step commits it.
 fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_staged: bool) -> ShellCommand {
     let (reading, encoded) = match content {
         FileContent::Bytes(bytes) => (ShellCommand::default(), shell_command!("{}", encode(bytes))),
@@ -35,7 +35,7 @@ fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_sta
             return shell_command!("check_program {0} {1}; sync {0}; mv {0} {2}", temporary_path, checksum, path);
         }
     };
-    // In another folder, another user may be the one who writes.
+    // The model is used only within its own folder, because in another folder a different user may do the writing.
     let model = rights.model.as_ref().filter(|model| locate_parent(model) == locate_parent(path));
     let writing = match (model, is_staged) {
         (Some(model), true) => shell_command!("stage_like {} {} {}", path, model, encoded),
@@ -46,7 +46,7 @@ fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_sta
     shell_command!("{}{}", reading, writing)
 }
 
-/// Carries out an action whose file is staged.
+/// The command that carries out an action. If the action writes a file, that must have been staged already.
 fn render_action(action: &StepAction) -> ShellCommand {
     match action {
         StepAction::CreateUser(name) => {
@@ -93,8 +93,8 @@ impl MachineChange {
     }
 }
 
-/// Every file is staged before the first step. So a full disk fails while the broker still runs, and a power cut
-/// leaves no half of a file.
+/// The script for a restart. Every file is staged before the first step, so that a full disk is noticed while the
+/// broker still runs, and a power cut leaves no half-written file.
 fn render_restart(restart: &BrokerRestart, last_second: u64) -> ShellScript {
     let steps_before_stop = &restart.preparation.steps;
     let mut script =

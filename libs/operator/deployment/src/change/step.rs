@@ -26,11 +26,11 @@ impl FileRights {
     }
 }
 
-/// What a file gets. It has no `Debug`, because it may contain passwords.
+/// The content of a file to write. It has no `Debug`, because it may contain passwords.
 #[derive(Clone)]
 pub(crate) enum FileContent {
     Bytes(Vec<u8>),
-    /// That of this file on the same machine, at the time of the step.
+    /// The content that the file at this path on the same machine has at the time of the step.
     CopyOf(String),
     /// This program, which is too large for a script, and is uploaded to `temporary_path` first.
     Program {

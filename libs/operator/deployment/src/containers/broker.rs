@@ -48,13 +48,14 @@ fn parse_counters(output: &ScriptOutput) -> Result<BrokerCounters, MissingFact> 
 pub struct ContainerDefinition {
     /// Where any volume is mounted.
     pub mounts: Vec<String>,
-    /// Those of these whose content outlives the container.
+    /// The mounts whose content outlives the container.
     pub lasting_mounts: Vec<String>,
-    /// Those that an init container fills. A file there that is older than the container will be in the next one too.
+    /// The mounts that an init container fills. A file there that is older than the container will be in the next one
+    /// too.
     pub prepared_mounts: Vec<String>,
     /// The address of its node, if it is a pod's.
     pub node_address: Option<String>,
-    /// Its variables. One whose value comes from elsewhere has an empty one here.
+    /// Its environment variables. The value is empty here if the definition takes it from elsewhere.
     pub variables: BTreeMap<String, String>,
     /// The programs that its probes and hooks call.
     pub programs: BTreeSet<String>,
@@ -65,16 +66,17 @@ pub struct ContainerDefinition {
 /// All that a broker needs in the new image. It has no `Debug`, because it has passwords.
 #[derive(Clone)]
 pub struct ContainerFiles {
-    /// Its settings, which name the copies.
+    /// Its settings, with the paths of the copies in place of the old paths.
     pub settings: Properties,
     /// How the new release is started with them.
     pub launch: ContainerLaunch,
     pub(crate) copied: CopiedPaths,
-    /// The path of its file on ZooKeeper, if the next container has that too.
+    /// The path of its configuration file for ZooKeeper mode, if the next container will have that file too.
     pub(crate) lasting_source: Option<String>,
     /// The content of each copy, by its name.
     pub copies: BTreeMap<String, Vec<u8>>,
-    /// What it names in the old image, and what is too large to be copied; and the programs of its probes.
+    /// What the new image must contain: the files that are too large to be copied, and the programs that the probes
+    /// call.
     pub(crate) needed_in_image: BTreeSet<String>,
     pub(crate) classes: BTreeSet<PluginClass>,
 }
@@ -87,8 +89,10 @@ struct NamedFiles {
     too_large: BTreeSet<String>,
 }
 
-/// Names the copy of each file after its content, so that brokers with the same file share it. Returns the names by the old paths, and
-/// the contents by the names. A file that names others is named after them.
+/// Names the copy of each file after its content, so that brokers with the same file share one copy. Returns the name
+/// of each copy by its old path, and the content of each copy by its name.
+///
+/// A file that refers to other files is handled last, because its content must have the names of their copies.
 fn name_copies(originals: BTreeMap<String, Vec<u8>>) -> (CopiedPaths, BTreeMap<String, Vec<u8>>) {
     let names_another =
         |bytes: &[u8]| list_named_paths(&String::from_utf8_lossy(bytes)).any(|path| originals.contains_key(path));
@@ -163,13 +167,13 @@ impl ContainerBroker {
         };
 
         let status = output.text("status");
-        let number =
+        let read_id =
             |field| status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
         Ok(Self {
             process: parse_process(&output).with_absolute_paths(),
             id: meta.node_id,
             cluster: meta.cluster_id,
-            owner: ["Uid:", "Gid:"].map(|field| number(field).unwrap_or_default()),
+            owner: ["Uid:", "Gid:"].map(|field| read_id(field).unwrap_or_default()),
             host_name: output.text("name"),
             addresses: output
                 .text("addresses")
@@ -186,7 +190,7 @@ impl ContainerBroker {
         &self.found.machine.host
     }
 
-    /// Whether this is a name or an address that its next container may not have.
+    /// Whether `host` is a name or an address of this container that the next container may not have.
     pub fn is_passing_host(&self, host: &str, definition: &ContainerDefinition) -> bool {
         self.addresses.iter().any(|address| address == host) || !definition.keeps_name && host == self.host_name
     }
@@ -221,8 +225,8 @@ impl ContainerBroker {
 
     /// Where it keeps its copy of the metadata log in KRaft mode.
     pub(crate) fn locate_metadata_log(&self) -> PathBuf {
-        let own = self.found.config.get("metadata.log.dir").map(PathBuf::from);
-        own.or_else(|| self.found.list_log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
+        let configured = self.found.config.get("metadata.log.dir").map(PathBuf::from);
+        configured.or_else(|| self.found.list_log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
     }
 
     /// # Errors
@@ -231,7 +235,8 @@ impl ContainerBroker {
         parse_counters(&self.call("read the broker's counters", read_metrics()).await.map_err(MissingFact::new)?)
     }
 
-    /// Its counters, and all that it has recorded of its clients. `summarize_output` is for the log on its standard output.
+    /// Reads the broker's counters, and all that it has recorded of its clients. `summarize_output` summarizes the log
+    /// on its standard output.
     ///
     /// # Errors
     /// The container can't be reached.
@@ -252,7 +257,7 @@ impl ContainerBroker {
         Ok((counters, reading))
     }
 
-    /// Looks at its disks, and tries these addresses from there.
+    /// Inspects the broker's disks, and tests whether these addresses can be reached from its container.
     pub async fn inspect(
         &self,
         definition: &ContainerDefinition,
@@ -317,8 +322,8 @@ impl ContainerBroker {
         (facts, listed)
     }
 
-    /// Those of these paths that the next container will not have by itself.
-    async fn select_passing(
+    /// Keeps only those `paths` that will be lost when the container is replaced.
+    async fn select_ephemeral(
         &self,
         mut paths: BTreeSet<String>,
         definition: &ContainerDefinition,
@@ -336,7 +341,7 @@ impl ContainerBroker {
         Ok(paths)
     }
 
-    /// Reads the files that these texts name, and that the next container will not have by itself.
+    /// Reads the files that these texts refer to, and that will be lost when the container is replaced.
     async fn read_named_files(
         &self,
         mut texts: Vec<String>,
@@ -344,11 +349,11 @@ impl ContainerBroker {
     ) -> Result<NamedFiles, Failure> {
         let mut originals = BTreeMap::<String, Vec<u8>>::new();
         let mut too_large = BTreeSet::new();
-        // A JAAS file may name a keytab.
+        // Two rounds are needed, because a JAAS file that is read in the first may refer to a keytab.
         for _ in 0..2 {
             let named =
                 texts.iter().flat_map(|text| list_named_paths(text)).filter(|path| !originals.contains_key(*path));
-            let paths = self.select_passing(named.map(str::to_owned).collect(), definition).await?;
+            let paths = self.select_ephemeral(named.map(str::to_owned).collect(), definition).await?;
             let mut reading = shell_command!(":");
             for (number, path) in paths.iter().enumerate() {
                 reading += shell_command!("; read_named_file file-{} {}", number, path);
@@ -367,7 +372,8 @@ impl ContainerBroker {
         Ok(NamedFiles { originals, too_large })
     }
 
-    /// Reads the files that the broker names, and derives its launch with the settings `new`. `options` are those for Java to add, and to drop.
+    /// Reads the files that the broker refers to, and derives its launch with the settings `new`. `added` are Java
+    /// options to add, and `dropped` are the prefixes of those to drop.
     ///
     /// # Errors
     /// The container can't be reached.
@@ -388,8 +394,8 @@ impl ContainerBroker {
 
         let (copied, copies) = name_copies(originals);
         let source = &self.found.config_path;
-        let is_source_passing = !self.select_passing([source.clone()].into(), definition).await?.is_empty();
-        let lasting_source = if is_source_passing { None } else { Some(source.clone()) };
+        let is_source_ephemeral = !self.select_ephemeral([source.clone()].into(), definition).await?.is_empty();
+        let lasting_source = if is_source_ephemeral { None } else { Some(source.clone()) };
 
         let mut settings = Properties::new();
         for (key, value) in new.iter() {

@@ -1,4 +1,4 @@
-//! The new image, in a container that does nothing else.
+//! Inspects and tests the new image, in a container that runs nothing else.
 
 use checks::{MachineFacts, MachineFault};
 use diagnostics::Failure;
@@ -11,7 +11,7 @@ use crate::agent::{find_refusal, try_agent};
 use crate::hosts::inspection::{add_release, load_classes, validate_config_command};
 use crate::machine::{InstalledRelease, RemoteMachine, ScriptOutput};
 
-/// What an image has.
+/// What was found in the new image.
 pub struct TriedImage {
     pub(crate) container: RemoteMachine,
     /// The folder of its Kafka.
@@ -59,7 +59,8 @@ impl TriedImage {
         let flags =
             ["KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS"].into_iter().flat_map(|name| variable(name).split_whitespace());
 
-        // The files and variables that such a reference leads to are not in this container.
+        // The files and variables that config providers read are not in this container, so a refusal would prove
+        // nothing.
         let has_references = files.settings.get("config.providers").is_some();
         let smoke_test = shell_command!(
             "list_missing{}; try_options{}; {}; {}",

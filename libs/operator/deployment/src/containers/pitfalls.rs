@@ -5,7 +5,7 @@ use std::path::Path;
 /// The `VOLUME` of `apache/kafka`. Docker and containerd mount an empty one there, unless the container has one at exactly that path.
 pub(super) const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
 
-/// Whether that volume would hide a log directory, or appear in it as a folder, which Kafka refuses.
+/// Whether [`IMAGE_VOLUME`] would hide a log directory, or appear inside it as a folder, which Kafka refuses.
 pub(super) fn meets_image_volume(log_dir: &Path, mounts: &[String]) -> bool {
     let volume = Path::new(IMAGE_VOLUME);
     let is_hidden = log_dir.starts_with(volume)
@@ -13,7 +13,8 @@ pub(super) fn meets_image_volume(log_dir: &Path, mounts: &[String]) -> bool {
     is_hidden || volume.parent() == Some(log_dir)
 }
 
-/// The programs that a probe or a hook calls. Of a script after `sh -c` these are the plain words with which its commands begin.
+/// The programs that a probe or a hook calls. For a script after `sh -c`, this includes the first word of each of its
+/// commands, if that is a plain word.
 pub fn list_called_programs(command: &[&str]) -> Vec<String> {
     let is_shell = |word: &str| matches!(word.rsplit('/').next(), Some("sh" | "bash"));
     let script = match command {

@@ -1,4 +1,4 @@
-//! The way to one controller: a login on its machine, which runs `zk2kraft controller connect`.
+//! The connection to one controller: a login on its machine, which runs `zk2kraft controller connect`.
 
 use std::io;
 use std::process::Stdio;
@@ -114,12 +114,12 @@ fn not_reached(host: &str, command: &str, reason: &str, stderr: String) -> Failu
 
 /// What a command has written to stderr.
 async fn read_stderr(child: &mut Child) -> String {
-    let mut said = Vec::new();
+    let mut bytes = Vec::new();
     if let Some(stderr) = child.stderr.take() {
-        // It may hold the stream open after it has failed.
-        _ = timeout(STDERR_TIMEOUT, stderr.take(4096).read_to_end(&mut said)).await;
+        // The command may keep stderr open after it has failed, hence the timeout.
+        _ = timeout(STDERR_TIMEOUT, stderr.take(4096).read_to_end(&mut bytes)).await;
     }
-    String::from_utf8_lossy(&said).trim().to_owned()
+    String::from_utf8_lossy(&bytes).trim().to_owned()
 }
 
 /// Starts a command, with its standard input and output as one stream. It is killed when the child is dropped.

@@ -48,7 +48,8 @@ impl ControllerClient {
         request: &ControlRequest,
         mut progress: impl FnMut(RequestProgress),
     ) -> Result<T, Failure> {
-        // The last answer may be an hour old, so a step is only sent to a controller that has just said that it leads.
+        // The cached leader may be an hour old. So a request that goes on after a disconnect skips the cache, and is
+        // only sent to a controller that has just said that it leads.
         let known = self.cached_leader.lock().clone();
         if let Some(leader) = known
             && !request.survives_disconnect()
@@ -97,17 +98,20 @@ impl ControllerClient {
         ))
     }
 
-    /// Sends [`ControlRequest::TakeOver`] or [`ControlRequest::CheckTakeover`], and returns the answer of whichever controller leads
-    /// by its end.
+    /// Sends [`ControlRequest::TakeOver`] or [`ControlRequest::CheckTakeover`]. If the leader changes before it has
+    /// answered, the request is sent to the next leader.
     async fn send_takeover_request(&self, request: &ControlRequest) -> Result<TakeoverReport, Failure> {
         let mut leader = match self.find_leader().await {
             // An election may be under way.
-            Err(none) if none.exit() == ExitStatus::Blocked => self.wait_for_next_leader(None).await.ok_or(none)?,
+            Err(no_leader) if no_leader.exit() == ExitStatus::Blocked => {
+                self.wait_for_next_leader(None).await.ok_or(no_leader)?
+            }
             leader => leader?,
         };
         loop {
             let answer = leader.ask::<TakeoverReport>(request).await;
-            // The next leader continues by itself, and has the result. A refusal is a result, too.
+            // If there was no answer, the next leader continues by itself, so we ask that one. A refusal counts as an
+            // answer.
             let is_unanswered = matches!(&answer, Err(failure) if failure.exit() != ExitStatus::Blocked);
             if !is_unanswered {
                 return answer;
@@ -125,7 +129,7 @@ impl ControllerClient {
         while Instant::now() < deadline {
             match self.find_leader().await {
                 Ok(leader) if Some(&leader) != before => return Some(leader),
-                // It is still the leader, and has already answered.
+                // The same controller still leads and is responsive, so the failure that it returned is final.
                 Ok(leader) if leader.ask::<HealthReport>(&ControlRequest::Health).await.is_ok() => return None,
                 _ => sleep(Duration::from_secs(1)).await,
             }

@@ -1,4 +1,4 @@
-//! The port of [`rollout`] to the active controller.
+//! Implements [`rollout`]'s trait for the active controller, by sending it requests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

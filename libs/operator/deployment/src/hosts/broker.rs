@@ -52,21 +52,22 @@ pub struct BrokerHost<'a> {
     pub(super) needs_agent: bool,
     /// Its latest smoke test of the new release.
     pub(super) smoke_test: RefCell<Option<Rc<ReleaseSmokeTest>>>,
-    /// What its latest inspection has read of its clients, if it ran on ZooKeeper.
+    /// What the latest inspection has read about the broker's clients, if the broker ran in ZooKeeper mode.
     pub clients: RefCell<Option<ClientReading>>,
-    /// Why it would go down together with ZooKeeper.
+    /// Set if its service depends on ZooKeeper's, so that stopping ZooKeeper would stop the broker too.
     zookeeper_dependency: Option<Failure>,
-    /// A second since 1970 that its machine's clock had reached by that moment of ours.
+    /// A reading of the machine's clock in seconds since 1970, and an instant of our clock by which it had reached that
+    /// value.
     pub(super) clock: (u64, Instant),
 }
 
 impl<'a> BrokerHost<'a> {
-    /// Reads the machine that the file names for this broker. The host in its registration is not trusted, because the
-    /// machine receives passwords.
+    /// Reads the machine that `zk2kraft.toml` names for this broker. The host in the broker's registration is not
+    /// trusted, because passwords are sent to the machine.
     ///
     /// # Errors
-    /// The file names no machine, that can't be reached, the file there is another broker's, or it is not known how to
-    /// restart the broker.
+    /// `zk2kraft.toml` names no machine, the machine can't be reached, the configuration there is another broker's, or
+    /// it is not known how to restart the broker.
     pub async fn read(file: &'a MigrationFile, id: NodeId) -> Result<Self, Failure> {
         let place = BrokerPlace::find(file, id)?;
         let identity = BrokerIdentity::User(file.brokers.user_of(id));
@@ -101,7 +102,7 @@ impl<'a> BrokerHost<'a> {
         self.clock = (output.text("clock").parse().unwrap_or_default(), Instant::now());
     }
 
-    /// The same broker, which in KRaft mode is started with the agent or without it.
+    /// Sets whether the broker is started with the Java agent in KRaft mode.
     pub fn with_agent(self, needs_agent: bool) -> Self {
         Self { needs_agent, ..self }
     }
@@ -133,7 +134,7 @@ impl<'a> BrokerHost<'a> {
         format!("{}:{}", self.host(), self.found.config_path)
     }
 
-    /// Its file, with what its command line overrides.
+    /// The broker's configuration, including the overrides on its command line.
     pub fn config(&self) -> &BrokerConfig {
         &self.found.config
     }
@@ -161,8 +162,8 @@ impl<'a> BrokerHost<'a> {
 
     /// Where it keeps its copy of the metadata log in KRaft mode.
     pub(super) fn metadata_log(&self) -> PathBuf {
-        let own = self.config().get("metadata.log.dir").map(|dir| self.found.resolve(dir.as_ref()));
-        own.or_else(|| self.found.list_log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
+        let configured = self.config().get("metadata.log.dir").map(|dir| self.found.resolve(dir.as_ref()));
+        configured.or_else(|| self.found.list_log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
     }
 
     pub(super) fn script(&self) -> ShellScript {
@@ -176,9 +177,8 @@ impl<'a> BrokerHost<'a> {
         self.found.machine.run(purpose, &self.script().then(command)).await
     }
 
-    /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses.
-    /// Changes nothing. A later call with the same file repeats everything but the
-    /// `ReleaseSmokeTest`.
+    /// Looks for anything that would keep the broker from starting with its `new` file, or from reaching these
+    /// addresses. Changes nothing. A later call with the same file repeats everything but the `ReleaseSmokeTest`.
     pub async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         facts.faults.extend(self.zookeeper_dependency.as_ref().map(describe_failure));
@@ -209,7 +209,7 @@ impl<'a> BrokerHost<'a> {
             Ok(output)
         };
         let (output, smoke_test) = match try_join(inspecting, self.try_release_once(new)).await {
-            Ok(both) => both,
+            Ok(results) => results,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
 
@@ -248,7 +248,8 @@ impl<'a> BrokerHost<'a> {
         Ok(dirs.iter().enumerate().filter_map(|(number, dir)| read_log_directory(&output, number, dir).ok()).collect())
     }
 
-    /// Reads the listings of its log directories, and of the places of its metadata `logs`.
+    /// Parses the listings of the broker's log directories, and adds their faults to `facts`. `logs` are the places
+    /// where a metadata log may have been left over.
     fn add_log_directories(
         &self,
         facts: &mut MachineFacts,
@@ -320,8 +321,8 @@ impl<'a> BrokerHost<'a> {
         Ok(assemble_reading(&output, &BrokerCounters::of(&output), &list_summaries(&output), &[]))
     }
 
-    /// For migration mode, which adds lines to the operator's file. A broker that is restarted without them would not
-    /// register.
+    /// Checks for configuration management. In migration mode we add lines to the operator's file, which such a tool
+    /// may remove, and a broker that is restarted without them would not register.
     pub async fn inspect_configuration_management(&self) -> MachineFault {
         let finding = self.call("look for configuration management", shell_command!("find_configuration_management"));
         let output = match finding.await {
@@ -376,7 +377,8 @@ fn describe_private_directory(dir: &Path) -> MachineFault {
     }
 }
 
-/// Each release moves classes from the package `kafka` to `org.apache.kafka`.
+/// Warns if only the logger `kafka` has an appender, because each release moves more classes from that package to
+/// `org.apache.kafka`.
 fn find_narrow_logger(logging: &Properties) -> Option<MachineFault> {
     let with_appender = |logger| logging.get(logger).filter(|value| value.contains(','));
     let value = with_appender("log4j.logger.kafka")?;

@@ -26,8 +26,9 @@ pub(super) struct BrokerFiles {
     pub(super) user: String,
     /// Where the operator's file really is, if `brokers.config` names a link.
     pub(super) own_path: String,
+    /// The operator's configuration file.
     pub(super) own: Option<FoundFile>,
-    /// Its copy from before the migration settings.
+    /// The copy of the operator's file from before the migration settings were added.
     pub(super) original: Option<FoundFile>,
     pub(super) environment: Option<FoundFile>,
     pub(super) is_environment_edited: bool,
@@ -52,7 +53,7 @@ pub(crate) struct LogFiles {
 }
 
 impl LogFiles {
-    /// The call whose output [`Self::parse`] reads.
+    /// The command whose output [`Self::parse`] reads.
     pub(crate) fn read(dirs: &[PathBuf]) -> ShellCommand {
         let mut reading = shell_command!(":");
         for (number, dir) in dirs.iter().enumerate() {

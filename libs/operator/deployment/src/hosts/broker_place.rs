@@ -1,4 +1,4 @@
-//! Where `zk2kraft.toml` says that a broker is, and what can be done there with a single login.
+//! A broker's machine as `zk2kraft.toml` names it, and what can be done there with a single login.
 
 use diagnostics::{Code, Failure};
 use kafka_config::BrokerConfig;
@@ -70,7 +70,7 @@ impl<'a> BrokerPlace<'a> {
         Ok(Self { file, id, machine: RemoteMachine::new(&file.reach, host)?, config: file.brokers.config_of(id) })
     }
 
-    /// Adds that the broker may be elsewhere.
+    /// Adds the advice that the broker may be on a different machine.
     pub(super) fn doubt(&self, failure: Failure) -> Failure {
         failure.next(format!(
             "if it is not on {}, correct its line under [brokers.hosts] in {FILE_NAME}",
@@ -84,7 +84,8 @@ impl<'a> BrokerPlace<'a> {
         Err(self.doubt(failure.next("if brokers share a machine, write {id} for their ids in brokers.config")))
     }
 
-    /// A drop-in can't take a dependency away, so only the operator can.
+    /// The failure for a broker whose service depends on ZooKeeper's. Only the operator can fix that, because a drop-in
+    /// can't remove a dependency.
     pub(super) fn find_zookeeper_dependency(&self, output: &ScriptOutput) -> Option<Failure> {
         let names = output.text("zookeeper-services").replace('\n', ", ");
         let service = self.file.brokers.service_of(self.id)?;
@@ -96,7 +97,8 @@ impl<'a> BrokerPlace<'a> {
         Some(failure.next(format!("take {names} out of Requires=, Requisite=, BindsTo= and PartOf= in {service}, and run `systemctl daemon-reload`; After= may stay, and the broker need not be restarted")))
     }
 
-    /// Configuration management may purge drop-ins that it does not know.
+    /// The failure for a broker whose drop-in is missing or overridden. Configuration management may purge drop-ins
+    /// that it does not know.
     fn explain_lost_drop_in(&self, is_migrating: bool) -> Failure {
         let host = &self.machine.host;
         let starter = locate_starter(self.file, self.id);
@@ -128,18 +130,19 @@ impl<'a> BrokerPlace<'a> {
         let read = |name| output.bytes(name).map(ConfigFile::new);
         let locate = |path: &str| format!("{}:{path}", self.machine.host);
         let (location, file, unused_file) = match (read("kraft-config"), read("own-file")) {
-            (Some(file), own) => (
+            (Some(file), operators_file) => (
                 locate(&self.file.brokers.kraft_config_of(self.id)),
                 file,
-                Some(UnusedFile { location: locate(&self.config), file: own.unwrap_or_default() }),
+                Some(UnusedFile { location: locate(&self.config), file: operators_file.unwrap_or_default() }),
             ),
-            (None, own) => (locate(&self.config), own.unwrap_or_default(), None),
+            (None, operators_file) => (locate(&self.config), operators_file.unwrap_or_default(), None),
         };
         if let Ok(settings) = file.parse() {
             self.check_id(&settings.into())?;
         }
 
-        // An operator who has moved on to files of their own has one for KRaft mode in the old place.
+        // The drop-in is not needed if the operator has put a file for KRaft mode in the old place, with a launch of
+        // their own.
         let has_lost_drop_in =
             output.has("other-launch") && unused_file.as_ref().is_some_and(|unused| !unused.file.is_for_kraft_mode());
         let service_fault = if has_lost_drop_in {

@@ -53,21 +53,26 @@ impl OwnProgram {
 
 fn classify_data_dir(output: &ScriptOutput) -> DataDirState {
     let json = |name| output.bytes(name).unwrap_or_default();
+    // Whether Kafka's controllers have elected a leader since the hand-over.
     let has_led = || {
-        let given = serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?;
-        let now = FoundQuorumState::parse(&output.text("quorum-state")).ok()?;
-        Some(now.leader.is_some() && now.leader_epoch.0 > given.epoch)
+        let hand_over = serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?;
+        let quorum_state = FoundQuorumState::parse(&output.text("quorum-state")).ok()?;
+        Some(quorum_state.leader.is_some() && quorum_state.leader_epoch.0 > hand_over.epoch)
     };
-    match (output.has("raft"), output.has("raft-set-aside"), output.has("kafka-file")) {
-        _ if serde_json::from_slice::<RollbackSeal>(json("rollback")).is_ok_and(|seal| seal.is_done()) => {
-            DataDirState::RolledBack
-        }
-        (true, ..) => DataDirState::Ours,
-        (false, true, false) => DataDirState::HandedOver,
-        (false, _, true) if !output.has("kafka-runs") => DataDirState::KafkaStopped,
-        (false, true, true) if has_led() != Some(true) => DataDirState::KafkaStarted,
-        (false, _, true) => DataDirState::KafkaInCharge,
-        (false, false, false) => DataDirState::Absent,
+    let has_our_log = output.has("raft");
+    let is_our_log_set_aside = output.has("raft-set-aside");
+    if serde_json::from_slice::<RollbackSeal>(json("rollback")).is_ok_and(|seal| seal.is_done()) {
+        DataDirState::RolledBack
+    } else if has_our_log {
+        DataDirState::Ours
+    } else if !output.has("kafka-file") {
+        if is_our_log_set_aside { DataDirState::HandedOver } else { DataDirState::Absent }
+    } else if !output.has("kafka-runs") {
+        DataDirState::KafkaStopped
+    } else if is_our_log_set_aside && has_led() != Some(true) {
+        DataDirState::KafkaStarted
+    } else {
+        DataDirState::KafkaInCharge
     }
 }
 
@@ -123,13 +128,13 @@ impl<'a> ControllerHost<'a> {
         self.machine.run(purpose, &self.script().then(command)).await
     }
 
-    /// The release that will take over there, with its Java.
+    /// The release of Kafka on this machine that will take over, with its Java.
     pub(crate) async fn find_release(&self) -> Result<InstalledRelease, Failure> {
         let output = self.call("inspect the new release, and list the Javas", shell_command!("list_installed")).await?;
         Ok(InstalledRelease::parse(&output, self.file.brokers.java.as_deref()))
     }
 
-    /// The same as [`Self::call`] for a command that runs a tool of that release.
+    /// Like [`Self::call`], but sets `java_home`, for a command that runs one of the release's tools.
     async fn call_tool(&self, purpose: &str, java_home: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
         self.machine.run(purpose, &self.script().with("java_home", java_home).then(command)).await
     }
@@ -137,9 +142,9 @@ impl<'a> ControllerHost<'a> {
     /// # Errors
     /// The machine can't be reached, or its data directory belongs to another cluster or controller.
     pub async fn read_state(&self) -> Result<ControllerState, Failure> {
-        let place = RemoteController::new(self.file, self.id, self.host());
+        let controller = RemoteController::new(self.file, self.id, self.host());
         let reading = self.call("read the controller's state", shell_command!("read_state"));
-        let (output, status) = tokio::join!(reading, place.ask(&ControlRequest::Status));
+        let (output, status) = tokio::join!(reading, controller.ask(&ControlRequest::Status));
         let output = output?;
 
         let data_dir = format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id));
@@ -174,7 +179,7 @@ impl<'a> ControllerHost<'a> {
         files
     }
 
-    /// Compares these files, the service and the program with what is there.
+    /// Compares these files, the service and the program with what is installed on the machine.
     ///
     /// # Errors
     /// The machine can't be reached.
@@ -193,10 +198,10 @@ impl<'a> ControllerHost<'a> {
         wanted.insert(self.file.controllers.program.clone(), program.checksum.clone());
         let output = self.call("compare the controller's files with this folder", reading).await?;
 
-        let found = output.text("checksums");
+        let checksums = output.text("checksums");
         let installed = output.bytes(&self.own_file());
         let old = Properties::from_latin1(installed.unwrap_or_default())?;
-        wanted.retain(|path, sum| !found.lines().any(|line| line == format!("{sum}  {path}")));
+        wanted.retain(|path, sum| !checksums.lines().any(|line| line == format!("{sum}  {path}")));
 
         let mut quorum_changes = Vec::new();
         for key in [keys::PEER_VOTERS, keys::VOTERS, keys::LISTENER_NAMES] {
@@ -212,7 +217,7 @@ impl<'a> ControllerHost<'a> {
         }
         if let Some(truststore) = old.get(keys::PEER_TRUSTSTORE)
             && wanted.contains_key(truststore)
-            && found.contains(truststore)
+            && checksums.contains(truststore)
         {
             quorum_changes.push("their certificates are from a different CA than those in secrets/".to_owned());
         }
@@ -296,8 +301,8 @@ impl<'a> ControllerHost<'a> {
         self.call("end the smoke test of the controller's ports", shell_command!("stop_all_listeners")).await.map(drop)
     }
 
-    /// Looks for whatever would keep the two controllers from running, or from reaching these addresses.
-    /// `kafka_properties` is the file of Kafka's controller.
+    /// Looks for anything that would keep our controller or Kafka's from running, or from reaching these addresses.
+    /// `kafka_properties` is the configuration of Kafka's controller.
     pub async fn inspect(&self, kafka_properties: Option<&Properties>, addresses: &[String]) -> MachineFacts {
         let mut facts = MachineFacts::new(self.host(), None);
         if let Err(failure) = self.add_facts(&mut facts, kafka_properties, addresses).await {
@@ -315,10 +320,10 @@ impl<'a> ControllerHost<'a> {
         let release = self.find_release().await?;
         let classes = kafka_properties.map(list_plugins).unwrap_or_default();
         let mut inspection = shell_command!("inspect_services; inspect_machine \"$data\"; {}", try_ports(addresses));
-        if let Some(kafkas) = kafka_properties
+        if let Some(properties) = kafka_properties
             && release.is_runnable()
         {
-            inspection += shell_command!("; {}; {}", validate_config_command(kafkas), load_classes(&classes));
+            inspection += shell_command!("; {}; {}", validate_config_command(properties), load_classes(&classes));
         }
         let began = SystemTime::now();
         let output = self.call_tool("inspect the controller's machine", release.java_home(), inspection).await?;
@@ -329,11 +334,11 @@ impl<'a> ControllerHost<'a> {
         }
 
         let lacks_class = facts.faults.iter().any(|fault| matches!(fault, MachineFault::MissingClass(..)));
-        if let Some(kafkas) = kafka_properties
+        if let Some(properties) = kafka_properties
             && release.is_runnable()
             && !lacks_class
         {
-            facts.faults.extend(self.try_plugins(kafkas, release.java_home()).await);
+            facts.faults.extend(self.try_plugins(properties, release.java_home()).await);
         }
         if self.uses_systemd() && facts.faults.is_empty() {
             self.try_service(&release, facts).await?;
@@ -353,7 +358,8 @@ impl<'a> ControllerHost<'a> {
             return fault;
         }
 
-        // This time the authorizer may refuse.
+        // Try again without `super.users`, so that the authorizer has to decide. A refusal is fine then, and only a
+        // crash counts.
         let without_super_users = smoke_test.without_super_users()?;
         match self.run_smoke_test(&PluginSmokeTest::of(&without_super_users)?, java_home).await {
             Ok(output) => find_broken_plugin(&output),
@@ -370,7 +376,7 @@ impl<'a> ControllerHost<'a> {
         running.await.map_err(|failure| describe_failure(&failure))
     }
 
-    /// The release that will take over there.
+    /// The version of the Kafka release on this machine that will take over.
     ///
     /// # Errors
     /// The machine can't be reached, or has no such release.
@@ -388,7 +394,7 @@ impl<'a> ControllerHost<'a> {
             .map_err(missing)
     }
 
-    /// The file that our controller has written for Kafka's.
+    /// The configuration that our controller has written for Kafka's controller.
     ///
     /// # Errors
     /// The machine can't be reached.
@@ -398,7 +404,7 @@ impl<'a> ControllerHost<'a> {
         Ok(Properties::from_latin1(output.bytes("file").unwrap_or_default())?)
     }
 
-    /// Checks that Kafka accepts that file.
+    /// Checks that Kafka's controller would start and work with this configuration.
     ///
     /// # Errors
     /// The machine can't be reached, or Kafka would not start.
@@ -419,13 +425,13 @@ impl<'a> ControllerHost<'a> {
                 if let Some(fault) = self.try_plugins(file, &java_home).await {
                     machines.push(MachineFacts::new(self.host(), None).with(fault));
                 }
-                let mut found = check_part(
+                let mut findings = check_part(
                     CheckOccasion::Restart,
                     &[FactSource::Machines],
                     &ClusterFacts { machines, ..ClusterFacts::default() },
                 );
-                found.retain(|finding| finding.severity == Severity::Blocker);
-                refuse(&found, &format!("Kafka's controller would not work on {}", self.host()))
+                findings.retain(|finding| finding.severity == Severity::Blocker);
+                refuse(&findings, &format!("Kafka's controller would not work on {}", self.host()))
             }
             Some(why) => Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
                 .why(why)
@@ -433,11 +439,11 @@ impl<'a> ControllerHost<'a> {
         }
     }
 
-    /// Runs a verb of `zk2kraft controller` there, on the controller's directory, and returns its object. `flags` may name `"$data"` and
-    /// `"$kafka_file"`.
+    /// Runs a verb of `zk2kraft controller` on this machine, for the controller's data directory, and returns the JSON
+    /// object that it prints. `flags` may refer to `"$data"` and `"$kafka_file"`.
     ///
     /// # Errors
-    /// The verb's own, or the machine can't be reached.
+    /// The verb has failed, or the machine can't be reached.
     pub async fn run_verb(&self, flags: ShellCommand) -> Result<Value, Failure> {
         let purpose = format!("run `controller {}`", flags.split(' ').next().unwrap_or_default());
         let script = self.script().then(shell_command!("run_verb controller {} --data-dir \"$data\"", flags));

@@ -1,4 +1,4 @@
-//! The changes of a controller's machine. Pure.
+//! Plans the changes to a controller's machine. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::machine::encode;
 use crate::pod_commands::{START_COMMAND, STOP_COMMAND};
 use crate::setup::CommandPlaceholders;
 
-/// The commands that start and stop the two controllers.
+/// The commands that start and stop our controller, and that start Kafka's.
 struct ControllerCommands {
     start: String,
     stop: String,
@@ -24,7 +24,7 @@ struct ControllerCommands {
 }
 
 /// The files with which systemd starts Kafka's controller as soon as the directory is handed over, and at each boot
-/// after that. So the machine starts one of the two controllers whenever it loses power.
+/// after that. So no matter when the machine loses power, it starts either our controller or Kafka's.
 struct HandOverUnit {
     name: String,
     script: String,
@@ -58,18 +58,18 @@ impl ControllerHost<'_> {
             };
         }
 
-        let ours = controller_unit(file, id).0;
-        let kafkas = kafka_service(id);
-        // At the hand-over the cluster has no controller while the last two run, and each reload takes up to a second.
-        // systemd 219 has no `--now`.
+        let our_unit = controller_unit(file, id).0;
+        let kafka_unit = kafka_service(id);
+        // At the hand-over the cluster has no controller while `stop` and `start_kafka` run. So they avoid reloads,
+        // each of which takes up to a second. `--now` is not used, because systemd 219 lacks it.
         ControllerCommands {
-            start: format!("systemctl daemon-reload && systemctl enable {ours} && systemctl start {ours}"),
+            start: format!("systemctl daemon-reload && systemctl enable {our_unit} && systemctl start {our_unit}"),
             stop: format!(
-                "[ ! -f {UNITS}/{ours} ] || {{ systemctl disable --no-reload {ours} && systemctl stop {ours}; }}"
+                "[ ! -f {UNITS}/{our_unit} ] || {{ systemctl disable --no-reload {our_unit} && systemctl stop {our_unit}; }}"
             ),
             start_kafka: format!(
-                "{{ systemctl show --property NeedDaemonReload {kafkas} | grep -q =no || systemctl daemon-reload; }} && \
-                 systemctl start {kafkas} && systemctl enable --no-reload {kafkas}"
+                "{{ systemctl show --property NeedDaemonReload {kafka_unit} | grep -q =no || systemctl daemon-reload; }} && \
+                 systemctl start {kafka_unit} && systemctl enable --no-reload {kafka_unit}"
             ),
         }
     }
@@ -111,8 +111,8 @@ impl ControllerHost<'_> {
         MachineStep::run(self.choose_commands().start_kafka, is_started)
     }
 
-    /// Writes what is `outdated` of the program, its service and these files, and creates the user and the data
-    /// directory. The controller must not run.
+    /// Creates the user and the data directory, and writes the program, its service and `files`, as far as their paths
+    /// are listed in `outdated`. The controller must not be running.
     pub(crate) fn plan_installation(
         &self,
         files: BTreeMap<String, Vec<u8>>,
@@ -178,8 +178,8 @@ impl ControllerHost<'_> {
         self.plan(format!("stop controller {}", self.id), None, vec![self.stop_ours()])
     }
 
-    /// Installs `service`, the files of the service of Kafka's controller, and has systemd wait for the hand-over.
-    /// Removes the file of a hand-over that was undone.
+    /// Installs the service of Kafka's controller with the steps in `service`, and has systemd wait for the hand-over.
+    /// Also removes the configuration that an earlier hand-over has left, if that was undone.
     pub(crate) fn plan_kafka_preparation(&self, service: Vec<MachineStep>) -> MachineChange {
         let controllers = &self.file.controllers;
         let is_ours = shell_command!("[ -d \"$data/raft\" ]");
@@ -216,7 +216,8 @@ impl ControllerHost<'_> {
         ]
     }
 
-    /// Waits `within` this time until our controller has left the directory, reports `handed-over`, and starts Kafka's.
+    /// Waits for up to `within` until our controller has handed the directory over, reports `handed-over`, and starts
+    /// Kafka's controller.
     pub(crate) fn plan_kafka_start(&self, within: Duration) -> MachineChange {
         let controllers = &self.file.controllers;
         let data = controllers.data_dir(self.id);
@@ -228,11 +229,13 @@ impl ControllerHost<'_> {
             content,
         };
         let steps = vec![self.stop_ours(), MachineStep::from(file).only_if(is_first_start), self.start_kafka()];
+        // `wait_for_hand_over` counts in tenths of a second.
         let wait = shell_command!("wait_for_hand_over {}", (within.as_millis() / 100).to_string());
         self.plan(format!("start Kafka's controller {} at once", self.id), Some(wait), steps)
     }
 
-    /// Starts Kafka's controller with this file, on a directory that is empty. Its leader must be elected by then.
+    /// Formats an empty directory, and starts Kafka's controller there with this file. The quorum must already have a
+    /// leader.
     pub(crate) fn plan_kafka_start_without_log(&self, file: &Properties, java_home: &str) -> MachineChange {
         let format = shell_command!(
             "java_home={}; format_empty_directory {} {}",
@@ -251,19 +254,19 @@ impl ControllerHost<'_> {
         }
         let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
         let disarm = format!("systemctl disable --no-reload {name}.path && systemctl stop {name}.path {name}.service");
-        let ours = controller_unit(self.file, self.id).0;
+        let our_unit = controller_unit(self.file, self.id).0;
         vec![
             MachineStep::follow_up(disarm).only_if(shell_command!("[ -f {} ]", path_unit)),
             MachineStep::remove(path_unit),
             MachineStep::remove(service),
             MachineStep::remove(script),
-            MachineStep::follow_up(format!("systemctl reset-failed {ours} 2>/dev/null || true")),
-            MachineStep::remove(format!("{UNITS}/{ours}")),
+            MachineStep::follow_up(format!("systemctl reset-failed {our_unit} 2>/dev/null || true")),
+            MachineStep::remove(format!("{UNITS}/{our_unit}")),
             MachineStep::follow_up("systemctl daemon-reload"),
         ]
     }
 
-    /// The program goes last, because it shows that something is left.
+    /// The program is removed last, because its presence shows that the removal is not complete.
     fn remove_program(&self) -> [MachineStep; 2] {
         [MachineStep::remove(self.locate_program_copy()), MachineStep::remove(&self.file.controllers.program)]
     }
@@ -294,7 +297,7 @@ impl ControllerHost<'_> {
         let mut steps = vec![self.stop_ours()];
         steps.extend(self.remove_services());
 
-        // A directory that is half deleted must not look like a log.
+        // The directory is renamed first, so that a half-deleted one can't be mistaken for a log.
         steps.push(MachineStep::remove(format!("{data}.removed")));
         let remove_data = shell_command!("mv {0} {0}.removed && rm -rf {0}.removed", data);
         steps.push(MachineStep::run(remove_data, shell_command!("false")).only_if(shell_command!("[ -d \"$data\" ]")));

@@ -31,7 +31,7 @@ pub struct BrokerCounters {
     pub clients: ClientCounters,
 }
 
-/// The call that reports them.
+/// The command that reports the broker's counters.
 pub(crate) fn read_metrics() -> ShellCommand {
     let beans: ShellCommand = BEANS.iter().map(|bean| shell_command!(" --object-name {}", bean)).collect();
     shell_command!("read_metrics --attributes {}{}", ATTRIBUTES, beans)
@@ -53,7 +53,7 @@ pub(crate) fn assemble_reading(
 
 impl BrokerCounters {
     /// # Errors
-    /// Why they were not read.
+    /// Why the counters could not be read.
     pub(crate) fn of(output: &ScriptOutput) -> Result<Self, MissingFact> {
         match output.has("metrics") {
             true => Self::parse(&output.text("metrics")),
@@ -67,7 +67,7 @@ impl BrokerCounters {
         for line in text.lines() {
             _ = counters.add_line(line);
         }
-        // Every broker has answered our own requests, so without any nothing was read.
+        // Every broker has at least answered our own requests. So if there are no counts, the tool has failed.
         if counters.requests.by_version.is_empty() || counters.requests.uptime.is_zero() {
             let line = text.lines().find(|line| line.contains("Error") || line.contains("Exception"));
             let line = line.filter(|line| !line.contains('\t')).unwrap_or("it has no counts of requests");

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use super::ControllerHost;
 
-/// Kafka's controllers tell their leader which versions they support some seconds after their start, and it refuses
-/// until then.
+/// Kafka's controllers report the versions that they support only some seconds after their start. Until then their
+/// leader refuses an upgrade.
 const FEATURE_UPGRADE_TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -50,18 +50,18 @@ impl ControllerHost<'_> {
             if find_metadata_version(&described).is_some_and(|version| version.starts_with(&format!("{release}-"))) {
                 return Ok(());
             }
-            if let Some((was_accepted, said)) = last_try
+            if let Some((was_accepted, tool_output)) = last_try
                 && Instant::now() > deadline
             {
                 if was_accepted {
                     return Err(describe_unconfirmed_upgrade(self.host(), release, described));
                 }
-                return Err(describe_refusal(self.host(), release, said));
+                return Err(describe_refusal(self.host(), release, tool_output));
             }
-            let (is_raised, said) = self
+            let (is_raised, tool_output) = self
                 .run_features_tool(&java_home, &client, shell_command!("upgrade {} {}", flag, release.to_string()))
                 .await?;
-            last_try = Some((is_raised, said));
+            last_try = Some((is_raised, tool_output));
             if !is_raised {
                 sleep(POLL_INTERVAL).await;
             }

@@ -26,17 +26,17 @@ pub(crate) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
     shell_command!(":{}", classes.iter().enumerate().map(load).collect::<ShellCommand>())
 }
 
-/// Why Java could not load a class, by its output. A plug-in has no `main`, which Java notices only once it has loaded
-/// it.
+/// Why Java could not load a class, judging by its output; `None` if it could. A complaint about the `main` method
+/// means success, because Java looks for that only once it has loaded the class.
 fn find_load_error(java_output: &str) -> Option<String> {
-    let last = java_output
+    let last_line = java_output
         .lines()
         .rfind(|line| !line.starts_with("Picked up"))
         .unwrap_or("Java did not answer within a minute");
-    if last == "loaded" || java_output.contains("Main method") {
+    if last_line == "loaded" || java_output.contains("Main method") {
         return None;
     }
-    Some(last.trim().trim_start_matches("Caused by: ").to_owned())
+    Some(last_line.trim().trim_start_matches("Caused by: ").to_owned())
 }
 
 pub(crate) fn try_ports(addresses: &[String]) -> ShellCommand {
@@ -44,17 +44,19 @@ pub(crate) fn try_ports(addresses: &[String]) -> ShellCommand {
     shell_command!("try_ports{}", arguments.collect::<ShellCommand>())
 }
 
-/// How many seconds a clock is off at least, if it was read between these two moments.
+/// The least number of seconds by which a machine's clock is off, given that it was read between `began` and `ended`.
 fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
     let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
     let ended = ended.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
     began.saturating_sub(clock).max(clock.saturating_sub(ended))
 }
 
-/// Adds the clock, the room and the closed ports that a script has reported, which started at `began`.
+/// Adds the clock skew, the free disk space and memory, and the closed ports from the output of a script that started
+/// at `began`.
 pub(crate) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
     facts.clock_skew_seconds =
         output.text("clock").parse().ok().map(|clock| find_skew(clock, began, SystemTime::now()));
+    // The fourth column of `df` is the available space.
     facts.free_mib = output
         .text("free-space")
         .split_whitespace()

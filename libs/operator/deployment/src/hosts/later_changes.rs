@@ -1,4 +1,5 @@
-//! What a team has changed on a broker's machine since the end of the migration, and what its next start will make of that.
+//! Checks what operators have changed on a broker's machine since the migration, and how that affects the broker's next
+//! start.
 
 use diagnostics::Failure;
 use kafka_config::cluster_settings::{ClusterSettings, SettingOwner, role_of};
@@ -20,7 +21,7 @@ const RUNBOOK: &str = "installation/README.md";
 impl BrokerHost<'_> {
     /// Why the release refuses these settings, if it does.
     async fn ask_release(&self, settings: &Properties) -> Result<Option<String>, Failure> {
-        // The tool would need the broker's variables.
+        // Kafka's storage tool would need the broker's environment variables, so our own rules are used instead.
         if !list_variables(settings).is_empty() {
             return Ok(find_refusals(settings).into_iter().next());
         }
@@ -44,7 +45,8 @@ impl BrokerPlace<'_> {
         Ok(empty.map(|dir| format!("its log directory {} is not formatted", dir.path.display())))
     }
 
-    /// Why the broker may not start with `file`, if it has not started with that yet. `output` is that of `read_state`.
+    /// Why the broker may not start with `file`, if it has not been started with that file yet. `output` is from
+    /// `read_state`.
     pub(super) async fn judge_next_start(&self, output: &ScriptOutput, file: &ConfigFile) -> Option<Failure> {
         if !output.has("untried-file") {
             return None;
@@ -71,7 +73,8 @@ impl BrokerPlace<'_> {
         format!("{}:{}", self.machine.host, self.file.brokers.kraft_config_of(self.id))
     }
 
-    /// The file of the first controller that can be read. The screen names one that can't.
+    /// The configuration of the first controller that can be read. Errors are ignored here, because they are reported
+    /// elsewhere.
     async fn read_controller_file(&self) -> Option<Properties> {
         for controller in ControllerHost::list_all(self.file).ok()? {
             if let Ok(settings) = controller.read_kafka_file().await {
@@ -99,7 +102,8 @@ impl BrokerPlace<'_> {
         )
     }
 
-    /// A change that has no effect. `output` is that of `read_state`, `file` the broker's, and `old` the one that it had on ZooKeeper.
+    /// Finds a change by the operator that has no effect. `output` is from `read_state`, `file` is the broker's
+    /// configuration, and `old` is the one that it had in ZooKeeper mode.
     pub(super) async fn find_ignored_change(
         &self,
         output: &ScriptOutput,
@@ -125,13 +129,13 @@ impl BrokerPlace<'_> {
     }
 }
 
-/// The settings by which the controllers decide, and which `new` has with another value than `old`.
+/// The settings that only take effect on the controllers, and whose value in `new` differs from that in `old`.
 fn list_edits_for_controllers<'a>(old: &Properties, new: &'a Properties) -> Vec<&'a str> {
     let is_for_controllers = |key: &str| role_of(key) == Some(SettingOwner::Controller);
     new.keys().filter(|key| is_for_controllers(key) && *key != AUTHORIZER && old.get(key) != new.get(key)).collect()
 }
 
-/// Those of these settings that mean something else to Kafka in the two files, each with both values.
+/// Describes each of `keys` whose effective value differs between the broker's file and the controller's.
 fn describe_differences(keys: &[&str], broker: &Properties, controller: &Properties) -> Vec<String> {
     let of_broker = ClusterSettings::of_file(broker.iter()).summary();
     let of_controller = ClusterSettings::of_file(controller.iter()).summary();

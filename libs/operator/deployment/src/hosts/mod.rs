@@ -1,13 +1,15 @@
 //! What is read and done on the machines of `zk2kraft.toml`.
 //!
-//! - [`BrokerPlace`] reads the state of a broker's machine, and `switch` plans its restart, in either direction, from
-//!   `broker_files`;
-//! - [`BrokerHost`] inspects it thoroughly. `launch` is how it is started,
-//!   `log_listing` its log directories, `counters` and `refusal_log` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
-//! - `release_smoke_test` is the slow part of that inspection, and `TriedBrokers` keeps it until the broker's turn;
-//! - [`ControllerHost`] looks at a controller's machine, and `controller_plan` has the changes there. `units` has their services;
-//! - `later_changes` judges what a team has done since the end of the migration;
-//! - `inspection` reads what the scripts report of any machine.
+//! - [`BrokerPlace`] reads the state of a broker's machine;
+//! - `switch` plans a broker's restart in either direction, from what `broker_files` has read;
+//! - [`BrokerHost`] inspects a broker's machine thoroughly: `launch` covers how the broker is started, `log_listing`
+//!   its log directories, `counters` and `refusal_log` its clients, and `old_release` the agent that it needs beside
+//!   Kafka 2.8 to 3.4;
+//! - `release_smoke_test` is the slow part of that inspection, and `TriedBrokers` caches it until the broker's restart;
+//! - [`ControllerHost`] inspects a controller's machine, `controller_plan` plans the changes there, and `units` renders
+//!   the services;
+//! - `later_changes` checks what operators have changed since the end of the migration;
+//! - `inspection` parses what the scripts report about any machine.
 //!
 //! The scripts are the `.sh` files here. Each of their functions can be run again after it was interrupted.
 

@@ -1,5 +1,7 @@
-//! A smoke test of Kafka's controller with an authorizer or a principal builder that is not Kafka's own. The classes have only ever run in brokers,
-//! and have never met the user of the controllers' listener. If they refused it after the hand-over, the cluster would have no controller.
+//! A smoke test of Kafka's controller with an authorizer or a principal builder that is not Kafka's own.
+//!
+//! Such classes have only ever run in brokers, and have never seen the user of the controllers' listener. If they
+//! refused that user after the hand-over, the cluster would have no controller.
 
 use checks::MachineFault;
 use kafka_config::cluster_settings::SUPER_USERS;
@@ -21,7 +23,7 @@ pub(super) struct PluginSmokeTest<'a> {
 }
 
 impl<'a> PluginSmokeTest<'a> {
-    /// `None` if the file has no such class.
+    /// `None` if the file has neither a custom authorizer nor a custom principal builder.
     pub(super) fn of(file: &'a Properties) -> Option<Self> {
         let settings = BrokerSettings::of(file.iter());
         let listener = file.get(keys::LISTENER_NAMES)?;
@@ -29,7 +31,8 @@ impl<'a> PluginSmokeTest<'a> {
         Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
     }
 
-    /// The file for a second smoke test, if the authorizer may have let a super user pass without running the code with which it decides.
+    /// The file for a second smoke test, without `super.users`, because an authorizer may let a super user pass without
+    /// running most of its code. `None` if there is no custom authorizer, or no super user.
     pub(super) fn without_super_users(&self) -> Option<Properties> {
         BrokerSettings::of(self.file.iter()).foreign_authorizer().and(self.file.get(SUPER_USERS))?;
         let mut file = self.file.clone();
@@ -37,7 +40,7 @@ impl<'a> PluginSmokeTest<'a> {
         Some(file)
     }
 
-    /// The smoke test has no TLS, because the certificates may not be on the machine yet.
+    /// The command that runs the smoke test. It uses no TLS, because the certificates may not be on the machine yet.
     ///
     /// # Errors
     /// The controllers log in with a keytab or a certificate, which may not be there either.
@@ -52,8 +55,8 @@ impl<'a> PluginSmokeTest<'a> {
         Ok(shell_command!("try_kafka_controller {} {}", encode(file.text()), self.listener))
     }
 
-    /// The file with other passwords and keys than the controllers will have. Only the plug-ins keep their settings,
-    /// because they can't be tried without them.
+    /// The file with placeholders for the controllers' passwords and keys. The plug-ins keep their own secrets, because
+    /// they can't be tested without them.
     fn replace_own_secrets(&self) -> Properties {
         let mut file = self.file.clone();
         for (key, value) in self.file.iter() {
@@ -81,7 +84,8 @@ impl<'a> PluginSmokeTest<'a> {
     }
 }
 
-/// Java only looks for a library when it is first used, so a class that loads may still lack one.
+/// Finds a `java.lang.*Error` in the output. Java only looks for a library when it is first used, so a class that loads
+/// may still lack one.
 pub(super) fn find_broken_plugin(output: &ScriptOutput) -> Option<MachineFault> {
     let errors = output.text("errors");
     let mut errors = errors.lines().filter_map(|line| line.get(line.find("java.lang.")?..));
@@ -89,7 +93,8 @@ pub(super) fn find_broken_plugin(output: &ScriptOutput) -> Option<MachineFault> 
     Some(MachineFault::PluginBroken(error.to_owned()))
 }
 
-/// The deepest cause, or else the first exception: those that follow are about the shutdown.
+/// Why the controller did not register: the deepest cause, or else the first exception. Later ones are about the
+/// shutdown.
 fn find_reason(errors: &str) -> &str {
     let cause = errors.lines().filter_map(|line| line.strip_prefix("Caused by: ")).next_back();
     match errors.contains("ClusterAuthorizationException") {

@@ -26,7 +26,9 @@ pub(crate) fn parse_summaries(summaries: &[String], own_addresses: &[String]) ->
     let mut log = RefusalLog::default();
     let mut counts = BTreeMap::<&str, u64>::new();
     for line in summaries.iter().flat_map(|summary| summary.lines()) {
-        log.reaches_start |= line == "start";
+        if line == "start" {
+            log.reaches_start = true;
+        }
         if let Some((count, fragment)) = line.split_once('\t') {
             let highest = counts.entry(fragment).or_default();
             *highest = count.parse::<u64>().unwrap_or(1).max(*highest);

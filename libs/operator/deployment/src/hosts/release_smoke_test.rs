@@ -42,7 +42,7 @@ impl ReleaseSmokeTest {
 }
 
 impl BrokerHost<'_> {
-    /// Tries the new release with the file `new`, unless that has been done.
+    /// Tries the new release with the file `new`, or returns the result of an earlier test with the same file.
     ///
     /// # Errors
     /// The machine can't be reached.
@@ -104,8 +104,9 @@ impl BrokerHost<'_> {
         };
 
         let variables = new.map(list_variables).unwrap_or_default();
-        // Other names can't be exported by a shell.
-        let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_shell_safe(name, "_"));
+        // A shell can only export variables with plain names.
+        let (variables, unexportable): (Vec<_>, Vec<_>) =
+            variables.into_iter().partition(|name| is_shell_safe(name, "_"));
         if let Some(new) = new {
             for name in &variables {
                 script = script.then(shell_command!("pass_variable {}", name));
@@ -121,7 +122,7 @@ impl BrokerHost<'_> {
         };
 
         add_release(facts, &self.release, &output, classes);
-        let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&odd);
+        let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&unexportable);
         if let Some(name) = unset.next() {
             facts.faults.retain(|fault| !matches!(fault, MachineFault::ConfigRefused(_)));
             let what = format!("its new file, because the variable {name} was not found in its process");

@@ -1,4 +1,5 @@
-//! The restart of a broker with other files, and the changes that follow the last one. `switch_plan` has their steps.
+//! Plans the restart of a broker with other files, and the clean-up after the last restart. `switch_plan` has the
+//! steps.
 
 use diagnostics::Failure;
 use launch::JavaProcess;
@@ -136,8 +137,8 @@ impl BrokerHost<'_> {
         Ok(self.plan(purpose, vec![shell_command!("require_kraft_mode")], steps))
     }
 
-    /// Removes what only the migration has needed, and does not touch the process that runs. Returns also whether the
-    /// agent stays, because it is not known what names it.
+    /// Removes what only the migration has needed, and leaves the running process alone. The flag in the result is true
+    /// if the agent has to stay, because we don't know which file refers to it.
     pub(crate) async fn plan_tidying_after_migration(&self) -> Result<(MachineChange, bool), Failure> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);

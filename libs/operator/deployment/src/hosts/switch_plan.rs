@@ -31,7 +31,7 @@ impl SwitchPlanner<'_> {
         format!("{}/{ENVIRONMENT_FILE}", self.file.brokers.directory_of(self.id))
     }
 
-    /// Our copy with the same name as this file.
+    /// The path at which we keep our copy of this file.
     fn locate_copy(&self, path: &str) -> String {
         format!("{}/{}", locate_copies(self.file, self.id), path.rsplit('/').next().unwrap_or(path))
     }
@@ -40,7 +40,7 @@ impl SwitchPlanner<'_> {
         MachineStep::write(self.locate_copy(path), FileRights::of_root("600"), bytes)
     }
 
-    /// The operator's file from before the migration settings.
+    /// The path of the copy of the operator's file from before the migration settings were added.
     fn locate_original(&self) -> String {
         format!("{}.before-migration", self.found.own_path)
     }
@@ -52,8 +52,8 @@ impl SwitchPlanner<'_> {
         }
     }
 
-    /// The new file may have passwords which the operator's does not have, so it gets the rights of that one only if
-    /// they keep strangers out.
+    /// The rights for a new configuration file. It may have passwords that the operator's file does not have, so it
+    /// inherits that file's rights only if they keep other users out.
     fn choose_private_rights(&self) -> FileRights {
         match &self.found.own {
             Some(own) if own.rights.mode.ends_with('0') && !own.has_access_list => own.rights.clone(),
@@ -69,7 +69,8 @@ impl SwitchPlanner<'_> {
         self.file.brokers.service_of(self.id).map(|_| MachineStep::follow_up("systemctl daemon-reload"))
     }
 
-    /// A user's topic may have the name of the metadata log, so the folder is looked at first.
+    /// Removes the broker's copy of the metadata log. The folder is checked first, because a user's topic may have the
+    /// same name.
     fn remove_metadata_log(&self) -> MachineStep {
         let path = &self.found.metadata_log;
         MachineStep::remove(path).only_if(shell_command!("is_metadata_log {0} && is_in_users_folder {0}", path))
@@ -105,8 +106,9 @@ impl SwitchPlanner<'_> {
         steps
     }
 
-    /// Our copy of the new file comes first after the stop, because it shows that there is something to undo. The
-    /// starter comes last, so until then a reboot starts the broker as it was.
+    /// The order of the steps matters. Our copy of the new file is the first file written after the stop, because it
+    /// shows that there is something to undo. The starter is the last, so that until then a reboot starts the broker as
+    /// it was.
     pub(super) fn plan_kraft_mode(
         &self,
         order: &SwitchOrder,
@@ -123,8 +125,8 @@ impl SwitchPlanner<'_> {
             before_stop.push(self.write_copy("process", report.clone()));
         }
 
-        // Since an earlier switch it may have run on ZooKeeper, without our drop-in. The controllers then turn it away
-        // until its copy of the metadata log is gone. It fetches a new one.
+        // Since an earlier switch the broker may have run in ZooKeeper mode again, without our drop-in. The controllers
+        // then reject it until its copy of the metadata log is gone. It fetches a new copy.
         if self.found.has_kraft_file {
             after_stop.push(self.remove_metadata_log());
         }
@@ -134,7 +136,8 @@ impl SwitchPlanner<'_> {
             after_stop.push(self.write_copy(&kraft_path, order.new_file.to_bytes()));
         }
 
-        // An earlier attempt may have written these two files, and the operator may have repaired them.
+        // An earlier attempt may have written the file of variables and the starter. If the operator has repaired them,
+        // they stay.
         if let Some(launch) = launch
             && !self.found.is_environment_edited
         {
@@ -165,12 +168,12 @@ impl SwitchPlanner<'_> {
         SwitchSteps { before_stop, after_stop }
     }
 
-    /// Our copy of the file for KRaft mode goes last, because it shows that something is left to undo.
+    /// Our copy of the file for KRaft mode is removed last, because it shows that something is left to undo.
     pub(super) fn plan_zookeeper_mode(&self, order: &SwitchOrder) -> SwitchSteps {
         let mut after_stop = vec![self.remove_metadata_log()];
 
-        // A broker with migration settings keeps the ids of its disks. It would register new ones, and the controller
-        // would take its replicas for lost.
+        // A broker with migration settings keeps its directory ids. Otherwise it would register new ones, and the
+        // controller would consider its replicas lost.
         after_stop.extend(self.found.logs.plan_return(order.new_file.has_migration_settings()));
         if order.writes_file() {
             after_stop.push(MachineStep::write(
@@ -181,13 +184,13 @@ impl SwitchPlanner<'_> {
         }
         let kraft_path = self.file.brokers.kraft_config_of(self.id);
         let kraft_copy = self.locate_copy(&kraft_path);
-        let ours = [locate_starter(self.file, self.id), self.locate_environment(), kraft_path, kraft_copy];
-        after_stop.extend(ours.map(MachineStep::remove));
+        let our_files = [locate_starter(self.file, self.id), self.locate_environment(), kraft_path, kraft_copy];
+        after_stop.extend(our_files.map(MachineStep::remove));
         after_stop.extend(self.reload());
         SwitchSteps { before_stop: self.found.logs.remove_own_strays().collect(), after_stop }
     }
 
-    /// Takes the agent out of the file of variables. Returns nothing if the agent is gone, or was not named by us.
+    /// Takes the agent out of the file of variables. Returns `None` if there is no agent, or no such file.
     pub(super) fn plan_agent_unloading(&self) -> Option<MachineStep> {
         if !self.found.has_agent {
             return None;
@@ -197,7 +200,8 @@ impl SwitchPlanner<'_> {
         Some(MachineStep::write(&environment.path, environment.rights.clone(), text))
     }
 
-    /// With these lines Kafka 3.9 would accept the new `meta.properties`.
+    /// Removes the migration settings from the operator's file, because with them Kafka 3.9 would accept the new
+    /// `meta.properties`, and start in ZooKeeper mode.
     pub(super) fn plan_settings_removal(&self) -> Option<MachineStep> {
         let original = self.found.original.as_ref()?;
         let own = ConfigFile::new(&self.found.own.as_ref()?.bytes);
@@ -210,7 +214,7 @@ pub(super) fn name_agent_option(file: &MigrationFile, id: NodeId) -> Option<Stri
     file.brokers.agent_of(id).map(|folder| format!("-javaagent:{folder}/{JAR}"))
 }
 
-/// The same as a line in its file of variables.
+/// The line in a broker's file of variables that loads its agent.
 pub(super) fn render_agent_line(file: &MigrationFile, id: NodeId) -> Option<String> {
     name_agent_option(file, id).map(|option| launch::render_added_option(&option))
 }

@@ -1,4 +1,5 @@
-//! Keeps the brokers whose new launch has been tried, so that each one's turn need not try it again.
+//! Caches the brokers whose new launch has passed its smoke test, so that the test need not be repeated before each
+//! restart.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,7 +13,8 @@ use tokio::time::Instant;
 use super::{BrokerHost, BrokerPlace};
 use crate::setup::MigrationFile;
 
-/// A fingerprint can't cover everything, such as a server that an agent connects to.
+/// How long a smoke test stays valid. It expires because a fingerprint can't cover everything, such as a server that an
+/// agent connects to.
 const SMOKE_TEST_VALIDITY: Duration = Duration::from_secs(3600);
 
 struct TriedBroker<'a> {
@@ -27,8 +29,8 @@ struct TriedBroker<'a> {
 pub(crate) struct TriedBrokers<'a>(RefCell<BTreeMap<NodeId, TriedBroker<'a>>>);
 
 impl<'a> TriedBrokers<'a> {
-    /// Applies `check` to a broker, and keeps the broker if it passes. One that was kept comes with its smoke test, unless
-    /// its process, its service or any of their files has changed since.
+    /// Applies `check` to a broker, and caches the broker if it passes. A cached broker keeps the result of its smoke
+    /// test, unless its process, its service or any of their files has changed since.
     ///
     /// # Errors
     /// As [`BrokerHost::read`], or the check's.
@@ -62,7 +64,7 @@ impl<'a> TriedBrokers<'a> {
         Ok(passed)
     }
 
-    /// Hands a broker over to the switch that follows its check.
+    /// Removes a broker from the cache, for the switch that follows its check.
     pub(crate) fn take(&self, id: NodeId) -> Option<BrokerHost<'a>> {
         self.0.borrow_mut().remove(&id).map(|tried| tried.host)
     }

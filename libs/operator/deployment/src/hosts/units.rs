@@ -1,4 +1,4 @@
-//! The systemd services of our controller, and of Kafka's in its place. Pure.
+//! The systemd units of our controller, and those that start Kafka's controller at the hand-over. Pure.
 
 use launch::{UnitLine, list_sandbox_lines, render_unit};
 use metadata_core::id::NodeId;

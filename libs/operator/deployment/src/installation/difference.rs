@@ -1,4 +1,4 @@
-//! The lines by which a broker's new file differs from its old one, for the team's template. Pure.
+//! The diff between a broker's old and new configuration, which operators apply to their template. Pure.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 
-/// What stands for a value that is only in the copy of the broker's file.
+/// The placeholder for a secret value, which the operator finds in the copy of the broker's file.
 pub(super) const HIDDEN: &str = "<from the copy>";
 
-/// A broker's two files.
+/// A broker's old and new configuration.
 pub(super) struct BrokerSettingsPair<'a> {
     pub(super) id: NodeId,
     pub(super) host: &'a str,

@@ -17,7 +17,8 @@ use crate::setup::MigrationSetup;
 pub(super) const FUNCTIONS: &str = include_str!("installation.sh");
 const FOLDER: &str = "installation";
 
-/// Reads a path, an owner, a group and a mode. The runbook's commands use them, so none may have a character of the shell's.
+/// Parses a path, an owner, a group and a mode. The runbook's commands use them, so none may contain a shell
+/// metacharacter.
 fn parse_listed_file(line: &str) -> Option<StayingFile> {
     let words = Vec::from_iter(line.split(' ').map(str::to_owned));
     if !line.starts_with('/') || !words.iter().all(|word| is_shell_safe(word, "/._-+@")) {
@@ -79,8 +80,8 @@ async fn save_controller(setup: &MigrationSetup, controller: &ControllerHost<'_>
     let controllers = &setup.file.controllers;
     let id = controller.id;
     let config = controllers.kafka_file(id);
-    let own = shell_command!("{} {}", locate_kafka_unit(id), config);
-    let reading = shell_command!("read_files {0} $(list_named_files {1} {0})", own, controllers.directory);
+    let main_files = shell_command!("{} {}", locate_kafka_unit(id), config);
+    let reading = shell_command!("read_files {0} $(list_named_files {1} {0})", main_files, controllers.directory);
     let script = ShellScript::new(FUNCTIONS).for_user(&controllers.user).then(reading);
     let output =
         RemoteMachine::new(&setup.file.reach, controller.host())?.run("read the files that stay", &script).await?;
@@ -95,7 +96,7 @@ async fn save_controller(setup: &MigrationSetup, controller: &ControllerHost<'_>
     })
 }
 
-/// Writes that folder, and returns the path of the page within the operator's folder.
+/// Writes the folder `installation`, and returns the path of the runbook within the operator's folder.
 ///
 /// # Errors
 /// A machine can't be reached, or a file can't be written.

@@ -1,4 +1,5 @@
-//! What still holds on to ZooKeeper, and to the old release, after the point of no return.
+//! Finds what still depends on ZooKeeper or on the old release after the point of no return. Each such dependency is a
+//! "hold".
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,14 +21,15 @@ use super::files::FUNCTIONS;
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode};
 use crate::setup::MigrationFile;
 
-/// The search for what still needs something, in sentences. Finding nothing only counts for the places that were searched.
+/// The result of a search for what still needs ZooKeeper or the old release, as sentences for the operator. An empty
+/// result only speaks for the places that were searched.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct HoldSearch {
-    /// What needs it.
+    /// The dependencies that were found.
     pub holds: BTreeSet<String>,
-    /// What may need it, and could not be judged.
+    /// Possible dependencies that could not be judged.
     pub unjudged: BTreeSet<String>,
-    /// Where it was looked for.
+    /// The places that were searched.
     pub searched: BTreeSet<String>,
 }
 
@@ -48,7 +50,7 @@ pub struct MachineHolds {
     pub on_old_release: HoldSearch,
 }
 
-/// The variables that the next start of a service gets. Those of its files overrule those of its unit.
+/// The variables that a service gets at its next start. Those in an `EnvironmentFile` override those in the unit.
 fn parse_variables(output: &ScriptOutput) -> ProcessContext {
     let of_unit = shlex::split(&output.text("variables")).unwrap_or_default();
     let of_files = output.text("variable-files");
@@ -68,7 +70,7 @@ struct HoldInspector<'a> {
     file: &'a MigrationFile,
     id: NodeId,
     host: &'a str,
-    /// Empty without systemd.
+    /// The name of the broker's service; empty without systemd.
     service: String,
 }
 
@@ -209,6 +211,7 @@ impl HoldInspector<'_> {
         let servers = self.file.zookeeper_servers();
         let ports: BTreeSet<u16> =
             servers.iter().filter_map(|server| server.rsplit(':').next()?.parse().ok()).collect();
+        // `/proc/net/tcp` has ports in hexadecimal.
         let ports: ShellCommand = ports.iter().map(|port| shell_command!(" {}", format!("{port:04X}"))).collect();
         let home = self.file.brokers.directory_of(self.id);
         let reading =

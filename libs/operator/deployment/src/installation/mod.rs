@@ -1,7 +1,8 @@
-//! The month after the migration.
+//! What operators need once the migration has ended.
 //!
-//! - `files` copies what stays on the machines, and `runbook` writes the page about it, with `difference` for the team's template;
-//! - `page` has what that page shares with the one for pods;
+//! - `files` copies the files that stay on the machines;
+//! - `runbook` writes the page about them, and `difference` the diff for the operators' template;
+//! - `page` has what that page shares with the runbook for pods;
 //! - `holds` finds what still needs ZooKeeper or the old release.
 
 mod difference;

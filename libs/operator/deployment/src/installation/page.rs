@@ -7,7 +7,8 @@ use crate::setup::MigrationFile;
 
 const WITHOUT_PASSWORDS: &str = "The controllers' listener has no passwords.\n";
 
-/// A page with each `%NAME%` replaced. A value is never searched for names, because it may come from another machine.
+/// Replaces each `%NAME%` in a page. Inserted values are not searched for further names, because they may come from
+/// another machine.
 fn fill_page(page: &str, values: &[(&str, String)]) -> String {
     let mut filled = String::new();
     let mut rest = page;
@@ -28,7 +29,7 @@ fn fill_page(page: &str, values: &[(&str, String)]) -> String {
     filled + rest
 }
 
-/// The settings that count in the controllers' files, as a paragraph.
+/// The settings that take effect only in the controllers' files, as a paragraph.
 fn list_controller_settings() -> String {
     let owners = [SettingOwner::Controller, SettingOwner::Hidden, SettingOwner::Plugin];
     let names = Vec::from_iter(
@@ -50,7 +51,7 @@ pub(crate) fn fill_runbook(
     let addresses =
         Vec::from_iter(controllers.members().map(|(id, _)| file.advertised_address(&controllers.listener, id)));
     values.extend([
-        // It comes from a znode, and passes through the operator's shell into that of a server.
+        // Quoted twice, because it comes from a znode, and passes through the operator's shell and then a server's.
         ("cluster", file.cluster.quoted().quoted()),
         ("release", file.brokers.release.clone()),
         ("controllers", ids.join(" ")),

@@ -59,7 +59,7 @@ fn render_differences(brokers: &[InstalledServer]) -> String {
     blocks.join("\n\n")
 }
 
-/// An option may have a password, so none is shown.
+/// Describes how the controllers are monitored. Their options are not shown, because one may contain a password.
 fn describe_monitoring(controllers: &ControllersSection) -> String {
     let mut sentences = Vec::new();
     if controllers.exporter.is_some() {

@@ -1,4 +1,4 @@
-//! The port for brokers in a StatefulSet.
+//! Implements `rollout`'s trait [`BrokerServers`] for brokers in a StatefulSet.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct BrokerPods<'a> {
     pub(super) setup: &'a MigrationSetup,
     pub(super) section: &'a StatefulSetSection,
-    /// The latest snapshot, and when it began.
+    /// The latest snapshot, and the time at which reading it began.
     seen: Mutex<Option<(Instant, Rc<SetSnapshot<'a>>)>>,
     /// Held from a snapshot until the write that follows from it.
     pub(super) writing: Mutex<()>,
@@ -52,7 +52,7 @@ pub struct BrokerPods<'a> {
 }
 
 impl<'a> BrokerPods<'a> {
-    /// `None` if the brokers have machines.
+    /// `None` if the brokers run on machines, and not in a StatefulSet.
     pub fn of(setup: &'a MigrationSetup) -> Option<Self> {
         let section = setup.file.statefulset.as_ref()?;
         Some(Self {
@@ -65,7 +65,8 @@ impl<'a> BrokerPods<'a> {
         })
     }
 
-    /// Callers that wait together share one snapshot, so a survey of a hundred brokers takes two.
+    /// Returns a snapshot that was begun after this call. Concurrent callers share one, so asking for the states of a
+    /// hundred brokers takes only two snapshots.
     pub(super) async fn take_snapshot(&self) -> Result<Rc<SetSnapshot<'a>>, Failure> {
         let asked = Instant::now();
         let mut seen = self.seen.lock().await;
@@ -89,12 +90,14 @@ impl<'a> BrokerPods<'a> {
 
     pub(super) async fn read_broker(&self, id: NodeId) -> Result<ContainerBroker, Failure> {
         let broker = ContainerBroker::read(self.section.reach_pod(self.name_pod(id)?)?).await?;
-        match (broker.id == id, broker.cluster == self.setup.file.cluster) {
-            (true, true) => Ok(broker),
-            (_, false) => Err(self.setup.file.wrong_cluster_failure(&broker.cluster, broker.name())),
-            (false, _) => Err(Failure::failed(format!("{} has the data of broker {}", broker.name(), broker.id))
-                .next(format!("correct [brokers.hosts] in {FILE_NAME}"))),
+        if broker.cluster != self.setup.file.cluster {
+            return Err(self.setup.file.wrong_cluster_failure(&broker.cluster, broker.name()));
         }
+        if broker.id != id {
+            return Err(Failure::failed(format!("{} has the data of broker {}", broker.name(), broker.id))
+                .next(format!("correct [brokers.hosts] in {FILE_NAME}")));
+        }
+        Ok(broker)
     }
 
     async fn read_journal(&self, pod: &str, status: &Value) -> Option<String> {
@@ -109,8 +112,9 @@ impl<'a> BrokerPods<'a> {
         if journal.is_empty() { None } else { Some(journal) }
     }
 
-    /// The refusals in the end of a broker's standard output, as `summarize_log` prints them; `None` if that can't be read. It is
-    /// summarized on this machine, because only Kubernetes has it.
+    /// The refusals in the last part of a broker's standard output, as `summarize_log` prints them; `None` if the
+    /// output can't be read. The script runs on the operator's machine, because the output is only available through
+    /// `kubectl logs`.
     pub(super) async fn summarize_output(&self, pod: &str) -> Option<String> {
         let kubectl = self.section.kubectl();
         let flags: ShellCommand = kubectl.list_flags().iter().map(|flag| shell_command!(" {}", flag)).collect();
@@ -127,7 +131,7 @@ impl<'a> BrokerPods<'a> {
         list_summaries(&output).pop()
     }
 
-    /// Writes a broker's files, and what the way back needs.
+    /// Writes a broker's new files into the Secret, together with what a rollback needs.
     async fn save_files(&self, id: NodeId, order: &SwitchOrder, with_agent: bool) -> Result<Rc<TriedBroker>, Failure> {
         let pod = self.name_pod(id)?;
         let known = self.tried.borrow().get(&id).cloned();
@@ -162,14 +166,16 @@ impl<'a> BrokerPods<'a> {
         Ok(tried)
     }
 
-    /// Refuses the first change while an evicted pod would come back from another revision than it has.
+    /// Refuses the first change to the StatefulSet while an earlier update is incomplete, because an evicted pod would
+    /// then come back with a different revision.
     async fn require_settled(&self) -> Result<(), Failure> {
         let snapshot = self.take_snapshot().await?;
         let unsettled = snapshot.list_pods_beside("currentRevision");
         if unsettled.is_empty() || snapshot.read_line().current != PodLaunch::Own {
             return Ok(());
         }
-        // With OnDelete Kubernetes never notes that an update is complete.
+        // With `OnDelete`, Kubernetes never records that an update is complete. So we switch to a rolling update whose
+        // partition leaves every pod alone.
         if snapshot.set["spec"]["updateStrategy"]["type"] == "OnDelete" {
             self.write_set(&snapshot, snapshot.template().clone(), roll_from(snapshot.name_pods().len())).await?;
         }
@@ -256,7 +262,7 @@ impl BrokerServers for BrokerPods<'_> {
             state.file = old.unwrap_or_default();
         }
 
-        // The operator's file is made by an image, so no edit of ours can be carried back there.
+        // The operator's file is generated by the image, so no edit can be carried back into it.
         if launch != PodLaunch::Own && state.zookeeper_file.is_some() {
             state.kraft_file = Some(state.file.clone());
         }
@@ -331,7 +337,8 @@ impl BrokerServers for BrokerPods<'_> {
         if snapshot.find_launch(pod) != Some(PodLaunch::Own) || snapshot.is_terminating(pod) {
             return Err(Failure::failed(format!("{pod} is set up for KRaft mode")));
         }
-        // The template and the Secret are shared, so they go with the last broker.
+        // The template and the Secret are shared by all brokers, so they are only tidied up once the last broker is
+        // back.
         if snapshot.read_line().plan_move(PodLaunch::Own).is_some() {
             return Ok(());
         }
@@ -381,7 +388,7 @@ struct PodSwitch<'a, 'b> {
 }
 
 impl PodSwitch<'_, '_> {
-    /// What can only be done while the broker runs.
+    /// Checks or changes the broker's disks before the switch, because that is only possible while its container runs.
     async fn prepare_disks(&self, launch: Option<PodLaunch>) -> Result<(), Failure> {
         match (&self.order.target, launch) {
             (SwitchTarget::KraftMode { replicas_to_check, .. }, Some(PodLaunch::Own))
@@ -390,7 +397,7 @@ impl PodSwitch<'_, '_> {
                 check_topic_ids(self.id, &self.pods.list_log_directories(self.id).await?, replicas_to_check)
             }
             (SwitchTarget::ZooKeeperMode, Some(PodLaunch::Kraft)) => {
-                // One that keeps failing can't be entered, and must go back all the same.
+                // We can't exec into a pod that keeps crashing, but it must be rolled back all the same.
                 let Ok(broker) = self.pods.read_broker(self.id).await else { return Ok(()) };
                 let files = broker.read_log_files().await?;
                 if self.pods.setup.file.brokers.agent.is_some() && !files.other_strays.is_empty() {
@@ -405,7 +412,8 @@ impl PodSwitch<'_, '_> {
         }
     }
 
-    /// Changes the StatefulSet, if that is due. Returns the pod that must go.
+    /// Changes the StatefulSet's template and partition, if necessary, so that this pod comes back with the launch
+    /// `goal`. Returns the pod to delete.
     async fn move_line(&self, pod: &str, stop_by: Instant) -> Result<Option<Value>, Failure> {
         let pods = self.pods;
         let section = self.pods.section;
@@ -431,12 +439,13 @@ impl PodSwitch<'_, '_> {
         Ok(snapshot.find_pod(pod).cloned())
     }
 
-    /// Kubernetes replaces a pod by itself only while all others are ready, and never one below the partition.
+    /// Deletes the old pod, and waits until its replacement runs or has failed. We delete it ourselves, because
+    /// Kubernetes replaces a pod only while all others are ready, and never one below the partition.
     async fn replace(&self, pod: &str, old: Option<Value>) -> Result<(), Failure> {
-        let is_seen = |snapshot: &SetSnapshot<'_>| {
+        let is_generation_observed = |snapshot: &SetSnapshot<'_>| {
             snapshot.set["status"]["observedGeneration"] == snapshot.set["metadata"]["generation"]
         };
-        while !is_seen(&*self.pods.take_snapshot().await?) {
+        while !is_generation_observed(&*self.pods.take_snapshot().await?) {
             sleep(POLL_INTERVAL).await;
         }
         if let Some(old) = &old {

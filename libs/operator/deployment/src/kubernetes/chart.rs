@@ -1,4 +1,4 @@
-//! The few changes that the team's chart needs, as values and on a page. Pure.
+//! The changes that the operator's Helm chart needs, as a file of values and as a runbook. Pure.
 
 use kafka_config::Properties;
 use metadata_core::foreign_text::{PrintableText, ShellCommand};
@@ -14,7 +14,7 @@ use crate::setup::MigrationFile;
 /// The file with values for Helm, beside `zk2kraft.toml`.
 pub(super) const VALUES_FILE: &str = "kraft-values.yaml";
 
-/// The same with the objects that the release adopts.
+/// The file of values with the objects that the Helm release adopts, also beside `zk2kraft.toml`.
 pub(super) const OBJECTS_FILE: &str = "kraft-objects.yaml";
 
 const VALUES_HEADING: &str = "\
@@ -48,7 +48,7 @@ fn indent(text: &str, by: &str) -> String {
     text.lines().map(|line| if line.is_empty() { "\n".to_owned() } else { format!("{by}{line}\n") }).collect()
 }
 
-/// The registry, the repository, the tag and the digest of an image. Each may be empty, but for the repository.
+/// Splits the name of an image into registry, repository, tag and digest. Any but the repository may be empty.
 fn split_image(image: &str) -> Value {
     let (name, digest) = image.split_once('@').unwrap_or((image, ""));
     let (name, tag) = name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((name, ""));
@@ -61,7 +61,7 @@ fn split_image(image: &str) -> Value {
 pub(super) fn render_objects(manifests: &[String]) -> String {
     let mut text = "# The objects that the release adopts. Don't edit this before the end of the migration, which writes it again.\nextraDeploy:\n".to_owned();
     for object in manifests.iter().flat_map(|manifest| manifest.split("\n---\n")) {
-        // The chart takes each for a template.
+        // The chart renders each object as a Helm template, so `{{` must be escaped.
         text += &format!("  - {}", indent(&object.replace("{{", "{{ \"{{\" }}"), "    ").trim_start());
     }
     text
@@ -95,7 +95,8 @@ impl ChartChanges<'_> {
         }
     }
 
-    /// The command, and the three lists by these names.
+    /// YAML with the container's command, and with the variables, mounts and volumes that we have added, under the
+    /// given keys.
     fn render_additions(&self, [variables, mounts, volumes]: [&str; 3]) -> String {
         let spec = &self.set["spec"]["template"]["spec"];
         let container = self.section.find_container(spec);
@@ -114,7 +115,8 @@ impl ChartChanges<'_> {
             split_image(&self.section.image)
         );
         let additions = self.render_additions(["extraEnvVars", "extraVolumeMounts", "extraVolumes"]);
-        // From version 24 on, that chart has controllers too, and so a section for the brokers.
+        // From version 24 on, Bitnami's chart has controllers too, and so the brokers' values are in a section of their
+        // own.
         if self.set["spec"]["selector"]["matchLabels"]["app.kubernetes.io/component"] == "broker" {
             text += &format!("broker:\n{}", indent(&additions, "  "));
         } else {
@@ -123,7 +125,7 @@ impl ChartChanges<'_> {
         text
     }
 
-    /// `mechanism` is that of the logins at the controllers, if there are any.
+    /// `mechanism` is the SASL mechanism of the controllers' listener, if it has one.
     pub(super) fn render_runbook(&self, file: &MigrationFile, mechanism: Option<&str>) -> String {
         let section = self.section;
         let settings = Properties::parse(self.settings).unwrap_or_default();

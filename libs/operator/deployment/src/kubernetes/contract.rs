@@ -1,4 +1,5 @@
-//! The contract of the brokers' port, with `testdata/kubectl.py` in place of Kubernetes. `cargo xtask interop containers` has the real one.
+//! Runs the contract tests of [`BrokerServers`], with `testdata/kubectl.py` in place of Kubernetes. `cargo xtask
+//! interop containers` tests against the real Kubernetes.
 
 use std::collections::BTreeMap;
 use std::fs;

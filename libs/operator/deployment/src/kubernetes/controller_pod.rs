@@ -100,12 +100,12 @@ impl StatefulSetSection {
     fn derive_affinity(&self, brokers: &Value) -> Value {
         let selector = json!({"matchLabels": self.select_controllers()});
         let mut affinity = select(&brokers["affinity"], &["nodeAffinity", "podAntiAffinity"]);
-        let apart = &mut affinity["podAntiAffinity"];
-        redirect_selectors(apart, &selector);
+        let anti_affinity = &mut affinity["podAntiAffinity"];
+        redirect_selectors(anti_affinity, &selector);
         for key in [NODE_KEY, ZONE_KEY] {
-            if !apart.to_string().contains(key) {
+            if !anti_affinity.to_string().contains(key) {
                 let term = json!({"weight": 100, "podAffinityTerm": {"topologyKey": key, "labelSelector": selector}});
-                push(&mut apart["preferredDuringSchedulingIgnoredDuringExecution"], term);
+                push(&mut anti_affinity["preferredDuringSchedulingIgnoredDuringExecution"], term);
             }
         }
         affinity

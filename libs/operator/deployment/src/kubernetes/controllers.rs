@@ -38,7 +38,7 @@ pub struct ControllerSet<'a> {
 }
 
 impl<'a> ControllerSet<'a> {
-    /// `None` if the controllers have machines.
+    /// `None` if the controllers run on machines, and not in pods.
     pub fn of(setup: &'a MigrationSetup) -> Option<Self> {
         setup.file.statefulset.as_ref().map(|section| Self { setup, section })
     }
@@ -57,7 +57,7 @@ impl<'a> ControllerSet<'a> {
             .collect()
     }
 
-    /// The StatefulSet; `None` if neither that nor a volume of it exists.
+    /// The controllers' StatefulSet; `None` if neither it nor any of its volumes exists.
     ///
     /// # Errors
     /// The API server can't be asked, or only the volumes are left.
@@ -86,8 +86,8 @@ impl<'a> ControllerSet<'a> {
     /// The controllers' Service, PodDisruptionBudget and StatefulSet, in that order.
     async fn derive(&self, supervisor: Option<&str>) -> Result<[Value; 3], Failure> {
         let brokers = SetSnapshot::take(self.section).await?;
-        let own = self.section.read_pod_template(&self.setup.folder).await?;
-        Ok(self.section.derive_controllers(&self.setup.file, &own, &brokers.set, supervisor))
+        let pod_template = self.section.read_pod_template(&self.setup.folder).await?;
+        Ok(self.section.derive_controllers(&self.setup.file, &pod_template, &brokers.set, supervisor))
     }
 
     /// The ways in which the controllers are less protected than the brokers.

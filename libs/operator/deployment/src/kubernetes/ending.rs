@@ -1,4 +1,5 @@
-//! What a team keeps of a migrated StatefulSet: one ConfigMap for all brokers, manifests, values for Helm, and a runbook.
+//! What operators keep after the migration of a StatefulSet: one ConfigMap for all brokers, manifests, values for Helm,
+//! and a runbook.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +61,8 @@ impl BrokerPods<'_> {
         Ok(found)
     }
 
-    /// Has a pod fill in the shared file, as its next start will, and compares the result with its own.
+    /// Has a pod fill in the placeholders of the shared file, as its next start will, and compares the result with the
+    /// pod's present settings.
     async fn try_shared_files(&self, files: &SharedFiles, pod: &PodSettings) -> Result<(), Failure> {
         let script = format!("set -e\n{}\nfill_settings\n", files.render_filling());
         let script = encode(script);
@@ -108,7 +110,8 @@ impl BrokerPods<'_> {
         json!({SETTINGS_KEY: files.render_settings(), SCRIPT_KEY: script})
     }
 
-    /// One write of the Secret takes each pod's own files away, and so lets the ConfigMap count. No pod is restarted.
+    /// Moves the brokers to the shared files in the ConfigMap. A single write of the Secret removes each pod's own
+    /// files, after which the ConfigMap takes effect. No pod is restarted.
     pub(super) async fn switch_to_shared_files(&self) -> Result<(), Failure> {
         let _turn = self.writing.lock().await;
         let snapshot = self.take_snapshot().await?;
@@ -117,7 +120,7 @@ impl BrokerPods<'_> {
         self.write_set(&snapshot, snapshot.template().clone(), strategy).await?;
         let mut removed = vec![OLD_STRATEGY.to_owned(), OLD_TEMPLATE.to_owned(), JAR.to_owned()];
         if let Some(files) = self.derive_shared_files(&snapshot).await? {
-            // The operator's chart may have brought it already, perhaps with edits.
+            // The operator's chart may have created the ConfigMap already, perhaps with edits.
             if snapshot.config_map.is_none() {
                 self.section.kubectl().write(&self.render_config_map(&snapshot.set, self.render_data(&files))).await?;
             }
@@ -137,9 +140,9 @@ impl BrokerPods<'_> {
     /// Why no broker would start with the file in the ConfigMap. A value that is filled in at the start can't be judged.
     pub(super) fn judge_shared_file(&self, file: &ConfigFile) -> Option<Failure> {
         let mut settings = file.parse().unwrap_or_default();
-        let open =
+        let with_placeholders =
             Vec::from_iter(settings.iter().filter(|(_, value)| value.contains("@{")).map(|(key, _)| key.to_owned()));
-        for key in open {
+        for key in with_placeholders {
             settings.set(&key, "${filled:later}");
         }
         let why = if file.is_for_kraft_mode() {
@@ -159,7 +162,8 @@ impl BrokerPods<'_> {
         )
     }
 
-    /// Writes the manifests, the values and the runbook. The controllers' objects must not be applied before the end.
+    /// Writes the manifests, the values and the runbook. The controllers' manifests are only written if `has_ended`,
+    /// because they must not be applied before the end of the migration.
     async fn save_manifests(&self, has_ended: bool) -> Result<(), Failure> {
         let snapshot = self.take_snapshot().await?;
         let kubectl = self.section.kubectl();
@@ -183,7 +187,7 @@ impl BrokerPods<'_> {
             );
         }
         if has_ended && let Some(controllers) = ControllerSet::of(self.setup) {
-            // They can't start without it, and the operator may apply them from now on.
+            // The controllers can't start without their Secret, and the operator may apply their manifests from now on.
             controllers.save_files().await?;
             manifests.insert("controllers.yaml", controllers.render_final().await?);
         }
@@ -210,7 +214,7 @@ impl BrokerPods<'_> {
         folder.write_nested(RUNBOOK, page.as_bytes())
     }
 
-    /// Writes what the team keeps, and returns the path of the runbook.
+    /// Writes the files that the operator keeps, and returns the path of the runbook.
     pub async fn save_installation(&self) -> Result<String, Failure> {
         self.save_manifests(true).await.map(|()| RUNBOOK.to_owned())
     }
@@ -256,7 +260,8 @@ impl BrokerPods<'_> {
         self.section.kubectl().parse(&printed.stdout).await
     }
 
-    /// Our list of objects replaces any of the operator's, and the next upgrade would delete those. `rendered` is the result with ours.
+    /// Refuses if our `extraDeploy` list would replace the operator's, whose objects the next Helm upgrade would then
+    /// delete. `rendered` is the output of `source` with our list, and is compared with its output without.
     async fn require_no_displaced_objects(&self, source: &str, rendered: &[Value]) -> Result<(), Failure> {
         let folder = &self.setup.folder;
         if !source.contains(OBJECTS_FILE) {
@@ -282,7 +287,7 @@ impl BrokerPods<'_> {
         )))
     }
 
-    /// What leaves the controllers less safe than the brokers.
+    /// The ways in which the controllers are less protected than the brokers.
     pub(super) async fn find_exposure(&self) -> Result<Vec<MachineFault>, Failure> {
         let Some(controllers) = ControllerSet::of(self.setup) else { return Ok(Vec::new()) };
         controllers.find_exposure(&self.take_snapshot().await?.template()["metadata"]["labels"]).await

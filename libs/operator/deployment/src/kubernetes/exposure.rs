@@ -1,4 +1,4 @@
-//! Whether one failure can take two controllers, and whether other pods can reach them. Pure.
+//! Judges whether a single failure can take down two controllers, and whether other pods can reach them. Pure.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(super) struct ControllerSurroundings<'a> {
     pub(super) template: &'a Value,
     /// Their pods, once they exist.
     pub(super) pods: &'a [Value],
-    /// The nodes of those; `None` without the right to read them.
+    /// The nodes that those pods run on; `None` without the permission to read nodes.
     pub(super) nodes: Option<&'a [Value]>,
     pub(super) policies: &'a [Value],
     /// The labels of the brokers' pods.
@@ -30,7 +30,7 @@ fn report(cause: impl Into<String>, remedy: impl Into<String>) -> MachineFault {
 }
 
 impl ControllerSurroundings<'_> {
-    /// Whether the scheduler must keep them apart by this label of the nodes.
+    /// Whether the scheduler is required to keep the controllers apart by this node label.
     fn is_kept_apart(&self, key: &str) -> bool {
         let spec = &self.template["spec"];
         let required = list(&spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]);

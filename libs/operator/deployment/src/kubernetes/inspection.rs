@@ -32,13 +32,14 @@ use crate::restart::broker_facts::{
 use crate::restart::disks::BrokerLogs;
 use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate};
 
-/// A smoke test's pod ends by itself after an hour.
+/// How long a smoke test's pod is reused. This is well below the hour after which the pod ends by itself.
 const SMOKE_TEST_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
 
-/// The smoke test's pod, and why the agent does not work there, once it was tried. Brokers take turns, because each smoke test starts Java.
+/// The pod for the smoke tests, which all brokers share. They use it one at a time, because each test starts Java.
 #[derive(Default)]
 pub(super) struct ImageSmokeTests<'a> {
     pod: Option<Rc<SmokeTestPod<'a>>>,
+    /// `None` until the agent has been tried. Then why it does not work in the new image, if it does not.
     agent_refusal: Option<Option<String>>,
 }
 
@@ -50,7 +51,8 @@ pub(super) struct TriedBroker {
     pub(super) facts: MachineFacts,
 }
 
-/// A number of bytes as Kubernetes or Java writes it. `unit` is the size of a K without `i`.
+/// Parses a size in bytes as Kubernetes or Java writes it. `unit` is the value of a plain `K`: 1000 for Kubernetes,
+/// 1024 for Java.
 fn parse_size(size: &str, unit: f64) -> Option<f64> {
     let number = size.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let suffix = size.strip_prefix(number)?.to_uppercase();
@@ -82,7 +84,7 @@ struct PodBroker<'a, 'b> {
     addresses: Option<&'b [String]>,
     /// What its inspection has read of its clients.
     clients: RefCell<Option<ClientReading>>,
-    /// What its StatefulSet shows.
+    /// The risks that were found in its StatefulSet.
     risks: Vec<MachineFault>,
 }
 
@@ -151,7 +153,7 @@ impl BrokerInspector for PodBroker<'_, '_> {
         let inspecting = self.broker.inspect(&self.definition, self.addresses.unwrap_or(addresses));
         let trying = async { Some(self.try_image(new?).await) };
         let reading = self.broker.read_clients(self.pods.summarize_output(self.broker.name()));
-        let ((mut facts, dirs), read, tried) = tokio::join!(inspecting, reading, trying);
+        let ((mut facts, dirs), client_reading, tried) = tokio::join!(inspecting, reading, trying);
 
         facts.faults.extend(self.risks.iter().cloned());
         if self.runs_on_zookeeper() {
@@ -167,7 +169,7 @@ impl BrokerInspector for PodBroker<'_, '_> {
             None => {}
         }
 
-        match read {
+        match client_reading {
             Ok((counters, clients)) => {
                 let clients = if self.runs_on_zookeeper() { Some(clients) } else { None };
                 self.clients.replace(clients);
@@ -197,10 +199,10 @@ impl<'a> BrokerPods<'a> {
         if let Some(pod) = smoke_tests.pod.clone().filter(|pod| pod.began.elapsed() < SMOKE_TEST_POD_KEPT_FOR) {
             return Ok(pod);
         }
-        let own = self.section.read_pod_template(&self.setup.folder).await?;
+        let pod_template = self.section.read_pod_template(&self.setup.folder).await?;
         let pod = SmokeTestPod::start(
             self.section,
-            &own,
+            &pod_template,
             &self.take_snapshot().await?.template()["spec"],
             &self.setup.file.controllers,
         )
@@ -208,14 +210,15 @@ impl<'a> BrokerPods<'a> {
         Ok(Rc::clone(smoke_tests.pod.insert(Rc::new(pod))))
     }
 
-    /// A chart's values usually have one image for the broker and for its init containers.
+    /// Tests the brokers' init containers with the new image if Helm manages the StatefulSet, because a chart usually
+    /// has a single value for both images.
     async fn try_init_containers(&self) -> Result<Option<MachineFault>, Failure> {
         let snapshot = self.take_snapshot().await?;
         if snapshot.set["metadata"]["annotations"]["meta.helm.sh/release-name"].is_null() {
             return Ok(None);
         }
-        let own = self.section.read_pod_template(&self.setup.folder).await?;
-        let why = try_init_containers(self.section, &own, &snapshot.set).await?;
+        let pod_template = self.section.read_pod_template(&self.setup.folder).await?;
+        let why = try_init_containers(self.section, &pod_template, &snapshot.set).await?;
         Ok(why.map(|why| MachineFault::LaunchChanges {
             cause: format!("your chart's values will give the brokers' init containers the new image too. In a smoke test with that image, {why}"),
             remedy: "if a program is missing, build an image that has it, and name that in statefulset.image before you begin".to_owned(),
@@ -273,7 +276,8 @@ impl<'a> BrokerPods<'a> {
         if let Some(mixture) = snapshot.find_mixture() {
             return Err(mixture);
         }
-        // Its files have passed this gate, and its pod may keep failing.
+        // A pod in KRaft mode has passed these checks already, and we may be unable to inspect it, because it may keep
+        // crashing.
         if snapshot.find_launch(pod) == Some(PodLaunch::Kraft) {
             return Ok(KraftConfig { settings: self.read_state(id).await?.file.parse()?, ..KraftConfig::default() });
         }
@@ -288,7 +292,7 @@ impl<'a> BrokerPods<'a> {
         Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks, clients: found.clients.take() })
     }
 
-    /// The facts of `check`. The smoke test's pod stands in for the controllers, because it has their labels.
+    /// Gathers the facts for `check`. The smoke test's pod stands in for the controllers, because it has their labels.
     ///
     /// # Errors
     /// This program can't be read.
@@ -365,7 +369,7 @@ impl<'a> BrokerPods<'a> {
             .collect()
             .await;
 
-        // The node's memory and its disk are not those that a controller gets.
+        // The free memory and disk of the test pod's node say nothing about what a controller will get.
         let mut machine = MachineFacts {
             host: name,
             available_mib: None,

@@ -1,4 +1,4 @@
-//! `kubectl`, which brings the operator's own login.
+//! Runs `kubectl`, with the operator's own credentials.
 
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -10,14 +10,14 @@ use tokio::time::timeout;
 use super::{list, text};
 use crate::machine::{RecordedCommand, collect_answer};
 
-/// The longest call waits five minutes for pods.
+/// A little more than the longest call, which waits five minutes for pods.
 const CALL_TIMEOUT: Duration = Duration::from_secs(330);
 
 /// One namespace of one cluster.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kubectl<'a> {
     pub(super) program: &'a str,
-    /// Empty for the current one.
+    /// Empty for the current context.
     pub(super) context: &'a str,
     pub(super) namespace: &'a str,
 }
@@ -40,12 +40,12 @@ impl Kubectl<'_> {
         RecordedCommand::begin("Kubernetes", &purpose, &command)
     }
 
-    /// Runs a call where nothing can be awaited, and ignores its result.
+    /// Runs a call synchronously, for use in `Drop`, and ignores its result.
     pub(super) fn run_blocking(&self, arguments: &[&str]) {
         self.record(arguments).end(&self.begin(arguments).output());
     }
 
-    /// Ctrl-C does not reach it.
+    /// Builds the command. It runs in a session of its own, so that Ctrl-C does not reach it.
     fn begin(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("setsid");
         command.arg(self.program).args(self.list_flags()).args(arguments);
@@ -53,7 +53,7 @@ impl Kubectl<'_> {
         command
     }
 
-    /// Returns its output. Objects go in as `input`, because other users can see a command line.
+    /// Runs a call, and returns its output. Objects are passed as `input`, because other users can see a command line.
     ///
     /// # Errors
     /// It fails or hangs. A change may have been made all the same.
@@ -89,13 +89,14 @@ impl Kubectl<'_> {
         self.read(&[&["get", "--ignore-not-found"], names].concat(), b"").await
     }
 
-    /// Replaces an object that was read, unless it has changed since. Creates any other, unless it exists.
+    /// Replaces an object that was read from the API server, or creates a new one. Fails if the object has changed
+    /// since it was read, or if the new one exists already.
     pub(super) async fn write(&self, object: &Value) -> Result<(), Failure> {
         let verb = if object["metadata"]["resourceVersion"].is_null() { "create" } else { "replace" };
         self.run(&[verb, "--filename=-"], object.to_string().as_bytes()).await.map(drop)
     }
 
-    /// Makes objects of ours as they are given, whether they exist or not.
+    /// Creates or overwrites objects of ours, with server-side apply.
     pub(super) async fn apply(&self, objects: &[Value]) -> Result<(), Failure> {
         let all = json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string();
         self.run(&["apply", "--server-side", "--force-conflicts", "--filename=-"], all.as_bytes()).await.map(drop)
@@ -116,7 +117,8 @@ impl Kubectl<'_> {
     /// Waits until a pod exists, and its containers run.
     ///
     /// # Errors
-    /// They don't within five minutes, or its image can't be had: with its latest events.
+    /// They don't run within five minutes, or can't start, as when the image can't be pulled. The failure has the pod's
+    /// latest warnings.
     pub(super) async fn wait_for_pod(&self, name: &str) -> Result<Value, Failure> {
         for _ in 0..300 {
             let pod = self.get(&["pod", name]).await?.pop().unwrap_or_default();
@@ -165,18 +167,18 @@ fn read_output(arguments: &[&str], output: &Output) -> Result<String, Failure> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let step = if said.contains("quota") || said.contains("admission") || said.contains("violates") {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let step = if stderr.contains("quota") || stderr.contains("admission") || stderr.contains("violates") {
         "if that is about the controllers' pods, change controller-pod.yaml; then run the same command again"
-    } else if said.contains("forbidden") {
+    } else if stderr.contains("forbidden") {
         "docs/guides/kubernetes.md has the rights that you need; fix that, then run the same command again"
     } else {
         "fix that, then run the same command again"
     };
-    Err(describe_failed_call(arguments).why(format!("{:.600}", said.trim())).next(step))
+    Err(describe_failed_call(arguments).why(format!("{:.600}", stderr.trim())).next(step))
 }
 
-/// Whether a container in this state needs a person.
+/// Whether a container in this state will not start unless somebody intervenes.
 pub(super) fn is_hopeless(state: &Value) -> bool {
     ["CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError"]
         .contains(&text(&state["waiting"]["reason"]))

@@ -1,4 +1,5 @@
-//! Who else writes the brokers' StatefulSet, and whether that would bring ZooKeeper back. Pure.
+//! Finds the other programs that manage the brokers' StatefulSet, and whether they would put the brokers back on
+//! ZooKeeper. Pure.
 
 use checks::MachineFault;
 use diagnostics::Failure;
@@ -8,7 +9,7 @@ use super::manifests::list_handlers;
 use super::pod_line::PodLaunch;
 use super::{StatefulSetSection, list, text};
 
-/// The beginning of a label or an annotation, and how to pause the program that has set it.
+/// For each GitOps tool: the prefix of its labels and annotations, its name, and how to pause it.
 const RECONCILERS: [(&str, &str, &str); 4] = [
     ("argocd.argoproj.io/", "Argo CD", "turn off its automated sync"),
     ("kustomize.toolkit.fluxcd.io/", "Flux", "suspend its Kustomization"),
@@ -22,7 +23,7 @@ fn is_marked(set: &Value, beginning: &str) -> bool {
 }
 
 /// # Errors
-/// Blocked: an operator owns it, or its pods are not numbered from 0.
+/// Blocked: a Kubernetes operator such as Strimzi owns the StatefulSet, or its pods are not numbered from 0.
 pub(super) fn refuse_unfit(set: &Value) -> Result<(), Failure> {
     let name = text(&set["metadata"]["name"]);
     if let Some(owner) = list(&set["metadata"]["ownerReferences"]).next() {
@@ -58,8 +59,9 @@ impl StatefulSetSection {
             || list_handlers(broker).any(|command| is_suspect(broker, command))
     }
 
-    /// What the broker's container has in the template `live`, and lacks in the operator's rendered manifests. Helm replaces a list in
-    /// the values, so ours may have displaced the operator's.
+    /// The variables and mounts that the broker's container has in the template `live`, but lacks in the operator's
+    /// rendered manifests. Helm replaces lists of values instead of merging them, so ours may have displaced the
+    /// operator's.
     pub(super) fn find_lost_parts(&self, live: &Value, rendered: &[Value]) -> Option<String> {
         let set = rendered
             .iter()
@@ -67,12 +69,12 @@ impl StatefulSetSection {
         if self.classify(&set["spec"]["template"]) != PodLaunch::Kraft {
             return None;
         }
-        let now = self.find_container(&live["spec"]);
+        let present = self.find_container(&live["spec"]);
         let next = self.find_container(&set["spec"]["template"]["spec"]);
         let mut lost = Vec::new();
         for (field, key) in [("env", "name"), ("volumeMounts", "mountPath")] {
             let is_kept = |entry: &&Value| list(&next[field]).any(|other| other[key] == entry[key]);
-            lost.extend(list(&now[field]).filter(|entry| !is_kept(entry)).map(|entry| text(&entry[key])));
+            lost.extend(list(&present[field]).filter(|entry| !is_kept(entry)).map(|entry| text(&entry[key])));
         }
         if lost.is_empty() {
             return None;

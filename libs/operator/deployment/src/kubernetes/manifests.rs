@@ -15,7 +15,7 @@ const FILES_VOLUME: &str = "kraft-files";
 const TMP_VOLUME: &str = "kraft-tmp";
 pub(super) const POD_VARIABLE: &str = "BROKER_POD";
 
-/// Marks what is ours, for as long as it is.
+/// The key of the label or annotation that marks an object as ours for the duration of the migration.
 pub(super) const TEMPORARY: &str = "zk2kraft/temporary";
 
 /// A container's probes and hooks.
@@ -27,7 +27,8 @@ pub(super) fn is_added(entry: &Value) -> bool {
     [FILES_VOLUME, TMP_VOLUME, POD_VARIABLE, NODE_VARIABLE].contains(&text(&entry["name"]))
 }
 
-/// The metadata of a new object that the program which owns the brokers' StatefulSet can adopt. Helm refuses any other.
+/// The metadata for a new object. If Helm manages the brokers' StatefulSet, it has the marks of the same release,
+/// because Helm refuses to adopt an object without them.
 pub(super) fn mark_like_brokers(name: &str, labels: &Value, brokers: &Value) -> Value {
     let mut metadata = json!({"name": name, "labels": labels});
     let annotations =
@@ -74,23 +75,24 @@ impl StatefulSetSection {
         }
     }
 
-    /// Claims are among the volumes of a pod, and not among those of a template. So whatever is not an `emptyDir` lasts.
+    /// Describes the broker's container in the `spec` of a pod template. A template does not list the claims among its
+    /// volumes, so every mount counts as lasting unless its volume is an `emptyDir` or is ephemeral.
     pub(super) fn describe_container(&self, spec: &Value) -> ContainerDefinition {
         let container = self.find_container(spec);
-        let is_empty = |name: &Value| {
+        let is_ephemeral = |name: &Value| {
             list(&spec["volumes"]).any(|volume| {
                 volume["name"] == *name && !(volume["emptyDir"].is_null() && volume["ephemeral"].is_null())
             })
         };
-        let paths = |is_meant: &dyn Fn(&Value) -> bool| {
+        let paths = |is_selected: &dyn Fn(&Value) -> bool| {
             list(&container["volumeMounts"])
-                .filter(|mount| is_meant(&mount["name"]))
+                .filter(|mount| is_selected(&mount["name"]))
                 .map(|mount| text(&mount["mountPath"]).to_owned())
                 .collect()
         };
         ContainerDefinition {
             mounts: paths(&|_| true),
-            lasting_mounts: paths(&|name| !is_empty(name)),
+            lasting_mounts: paths(&|name| !is_ephemeral(name)),
             prepared_mounts: paths(&|name| {
                 list(&spec["initContainers"])
                     .flat_map(|init| list(&init["volumeMounts"]))
@@ -108,9 +110,9 @@ impl StatefulSetSection {
     }
 
     /// The operator's template with the new image, our script, and the user who owns the data.
-    pub(super) fn derive_kraft_template(&self, own: &Value, [user, group]: [u32; 2]) -> Value {
-        let mut template = own.clone();
-        let mut container = self.find_container(&own["spec"]).clone();
+    pub(super) fn derive_kraft_template(&self, original: &Value, [user, group]: [u32; 2]) -> Value {
+        let mut template = original.clone();
+        let mut container = self.find_container(&original["spec"]).clone();
         let spec = &mut template["spec"];
         if let Some(fields) = container.as_object_mut() {
             fields.remove("args");
@@ -125,9 +127,9 @@ impl StatefulSetSection {
             container["securityContext"]["runAsGroup"] = json!(group);
         }
 
-        // Without a group the files belong to root.
+        // Without an `fsGroup` the files belong to root, so they must be readable by everyone.
         let mode = if spec["securityContext"]["fsGroup"].is_null() { 0o444 } else { 0o440 };
-        // The Secret comes last, so its script is the one that counts until the end of the migration.
+        // The Secret is listed last, so its script overrides the ConfigMap's until the end of the migration.
         let sources = json!([{"configMap": {"name": self.name_secret(), "optional": true}}, {"secret": {"name": self.name_secret()}}]);
         push(
             &mut spec["volumes"],
@@ -148,7 +150,7 @@ impl StatefulSetSection {
         template
     }
 
-    /// A `mixed` template without what is ours. Whatever the operator's manifests have changed since `old` stays.
+    /// Removes our changes from a `mixed` template. Whatever the operator's manifests have changed since `old` stays.
     pub(super) fn remove_kraft_parts(&self, mixed: &Value, old: &Value) -> Value {
         let mut template = mixed.clone();
         let old = self.find_container(&old["spec"]);
@@ -189,44 +191,48 @@ impl StatefulSetSection {
         json!({"app.kubernetes.io/name": self.name_controllers(), "app.kubernetes.io/component": "controller"})
     }
 
-    /// The operator's template for the controllers, with these labels, the new image and a command. Its own container comes first.
-    fn complete_template(&self, own: &Value, labels: &Value, command: &str) -> Value {
-        let mut template = own.clone();
+    /// The operator's template for the controllers, with these labels, the new image and a command. The controller's
+    /// container comes first, before any sidecars.
+    fn complete_template(&self, pod_template: &Value, labels: &Value, command: &str) -> Value {
+        let mut template = pod_template.clone();
         for (key, value) in labels.as_object().into_iter().flatten() {
             template["metadata"]["labels"][key] = value.clone();
         }
-        let mut container = self.find_container(&own["spec"]).clone();
+        let mut container = self.find_container(&pod_template["spec"]).clone();
         container["image"] = json!(self.image);
         container["command"] = json!(["bash", "-c", command]);
         push(&mut container["volumeMounts"], json!({"name": TMP_VOLUME, "mountPath": "/tmp"}));
         let mut containers = vec![container];
-        containers
-            .extend(list(&own["spec"]["containers"]).filter(|sidecar| sidecar["name"] != *self.container).cloned());
+        containers.extend(
+            list(&pod_template["spec"]["containers"]).filter(|sidecar| sidecar["name"] != *self.container).cloned(),
+        );
         template["spec"]["containers"] = json!(containers);
         push(&mut template["spec"]["volumes"], json!({"name": TMP_VOLUME, "emptyDir": {}}));
         template
     }
 
-    /// A pod that waits. It has the brokers' files, such as mounted jars, and none of their data.
+    /// A pod that sleeps, so that smoke tests can run in it. It mounts the brokers' files, such as jars, but none of
+    /// their data.
     pub(super) fn derive_smoke_test_pod(
         &self,
         name: &str,
-        own: &Value,
+        pod_template: &Value,
         brokers: &Value,
         controllers: &ControllersSection,
     ) -> Value {
-        // With any other exit code it would be listed as an error until it is gone.
-        let mut pod = self.complete_template(own, &self.label_controllers(), "trap 'exit 0' TERM; sleep 3600 & wait");
+        // It exits with 0 on SIGTERM, because otherwise it would be listed as an error until it is gone.
+        let mut pod =
+            self.complete_template(pod_template, &self.label_controllers(), "trap 'exit 0' TERM; sleep 3600 & wait");
         let mut spec = pod["spec"].take();
         spec["containers"] = json!([spec["containers"][0].take()]);
-        // It must find a place while every controller has one.
+        // The rules that keep the controllers apart are dropped, so that it can be scheduled while all of them run.
         spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
         spec["topologySpreadConstraints"] = json!([]);
 
         let is_shared = |volume: &&Value| {
             ["configMap", "secret", "projected", "image"].iter().any(|kind| !volume[kind].is_null())
                 && volume["name"] != FILES_VOLUME
-                && !list(&own["spec"]["volumes"]).any(|other| other["name"] == volume["name"])
+                && !list(&pod_template["spec"]["volumes"]).any(|other| other["name"] == volume["name"])
         };
         let volumes = Vec::from_iter(list(&brokers["volumes"]).filter(is_shared).cloned());
         let is_kept = |mount: &&Value| {
@@ -249,24 +255,24 @@ impl StatefulSetSection {
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
     }
 
-    /// A pod that runs those init containers which have the broker's image with the new one, as a chart's values would have them.
-    /// It has empty volumes in the place of the claims. `None` if there are no such containers.
-    pub(super) fn derive_init_smoke_test(&self, name: &str, own: &Value, set: &Value) -> Option<Value> {
+    /// A pod that tests the brokers' init containers. Those that have the broker's image get the new one, as they would
+    /// from a chart's values. Empty volumes replace the claims. `None` if there are no such init containers.
+    pub(super) fn derive_init_smoke_test(&self, name: &str, pod_template: &Value, set: &Value) -> Option<Value> {
         let mut spec = set["spec"]["template"]["spec"].clone();
         let old_image = self.find_container(&spec)["image"].clone();
         let mut containers =
             Vec::from_iter(list(&spec["initContainers"]).filter(|container| container["image"] == old_image).cloned());
-        let mut last = containers.first()?.clone();
-        for container in containers.iter_mut().chain([&mut last]) {
+        let mut main_container = containers.first()?.clone();
+        for container in containers.iter_mut().chain([&mut main_container]) {
             container["image"] = json!(self.image);
             container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
-            container["resources"] = self.find_container(&own["spec"])["resources"].clone();
+            container["resources"] = self.find_container(&pod_template["spec"])["resources"].clone();
         }
-        last["name"] = json!(self.container);
-        last["command"] = json!(["true"]);
+        main_container["name"] = json!(self.container);
+        main_container["command"] = json!(["true"]);
 
         spec["initContainers"] = json!(containers);
-        spec["containers"] = json!([last]);
+        spec["containers"] = json!([main_container]);
         spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
         spec["topologySpreadConstraints"] = json!([]);
         spec["restartPolicy"] = json!("Never");
@@ -281,17 +287,18 @@ impl StatefulSetSection {
             }
         }
 
-        let mut labels = own["metadata"]["labels"].clone();
+        let mut labels = pod_template["metadata"]["labels"].clone();
         labels[TEMPORARY] = json!(self.name);
         Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec}))
     }
 
-    /// The controllers' Service, PodDisruptionBudget and StatefulSet. With a `supervisor` their files are on their volumes, and otherwise in
-    /// a Secret. `own` is the operator's template for their pods, and `brokers` the brokers' StatefulSet.
+    /// The controllers' Service, PodDisruptionBudget and StatefulSet. With a `supervisor` their files are on their
+    /// volumes, and otherwise in a Secret. `pod_template` is the operator's template for their pods, and `brokers` is
+    /// the brokers' StatefulSet.
     pub(super) fn derive_controllers(
         &self,
         file: &MigrationFile,
-        own: &Value,
+        pod_template: &Value,
         brokers: &Value,
         supervisor: Option<&str>,
     ) -> [Value; 3] {
@@ -313,7 +320,8 @@ impl StatefulSetSection {
             file.brokers.release
         );
 
-        // Three controllers that formatted themselves would be a cluster without topics, whose brokers delete their replicas.
+        // An empty volume is never formatted automatically. Three controllers that did so would form a cluster without
+        // topics, whose brokers would delete their replicas.
         let await_format = format!(
             "trap exit TERM\nuntil [[ -e {data_directory}/$id/meta.properties ]]; do\n    \
              echo 'This volume is empty. The runbook has the command that formats it.'\n    sleep 5\ndone\nstart_kafka\n"
@@ -325,16 +333,16 @@ impl StatefulSetSection {
             None => await_format,
         };
 
-        let mut template = self.complete_template(own, &labels, &(start + &rest));
+        let mut template = self.complete_template(pod_template, &labels, &(start + &rest));
         if supervisor.is_some() {
-            // An exporter is there from the hand-over on, but has nothing to read until then.
+            // The probes are removed, because an exporter has nothing to read until the hand-over.
             for container in
                 template["spec"]["containers"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
             {
                 container.retain(|key, _| !key.ends_with("Probe"));
             }
         }
-        if supervisor.is_some() && !own["metadata"]["annotations"]["prometheus.io/scrape"].is_null() {
+        if supervisor.is_some() && !pod_template["metadata"]["annotations"]["prometheus.io/scrape"].is_null() {
             let annotations = &mut template["metadata"]["annotations"];
             annotations["prometheus.io/port"] = json!(controllers.port(ControllerPort::Metrics).to_string());
             annotations["prometheus.io/path"] = json!("/metrics");
@@ -366,7 +374,8 @@ impl StatefulSetSection {
         let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec});
         let ports = json!([{"name": "tcp-controller", "port": controllers.port(ControllerPort::Own)}]);
         [
-            // No controller gets ready before it has found the others.
+            // The addresses are published before the pods are ready, because no controller gets ready until it has
+            // found the others.
             object(
                 "v1",
                 "Service",

@@ -1,12 +1,13 @@
 //! Brokers in a StatefulSet, and controllers in a second one (`docs/design/kubernetes.md`).
 //!
 //! - `kubectl` is the only way to the API server, and `snapshot` has the brokers' objects at one moment;
-//! - `pod_line` decides which pod can change, `manifests` derives objects, and `managers` knows who else writes them. These are pure;
-//! - [`BrokerPods`] is the port for the brokers, with `inspection` for its checks. [`ControllerSet`] makes pods on which controllers are
-//!   installed as on any machine;
-//! - `controller_pod` begins the template of those pods, and `exposure` judges where they run. Both are pure;
-//! - `ending` leaves the team `shared_files` for all brokers, and the changes to its `chart`;
-//! - `smoke_test` has a pod of the new image, and `setup` the part of `init`.
+//! - `pod_line` decides which pod can change next, `manifests` derives objects, and `managers` finds the other programs
+//!   that manage them. These three are pure;
+//! - [`BrokerPods`] reads and restarts the brokers for `rollout`, and `inspection` has its checks;
+//! - [`ControllerSet`] creates pods in which controllers are installed as on any machine;
+//! - `controller_pod` drafts the template of those pods, and `exposure` judges where they run. Both are pure;
+//! - `ending` writes what the operator keeps: the `shared_files` for all brokers, and the changes to the Helm `chart`;
+//! - `smoke_test` runs a pod of the new image, and `setup` discovers the StatefulSet for `init`.
 
 mod brokers;
 mod chart;

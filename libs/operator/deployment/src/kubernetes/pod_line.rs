@@ -1,7 +1,9 @@
 //! Which pod of a StatefulSet can change next, and how. Pure.
 //!
-//! A StatefulSet knows two revisions. A pod that is deleted comes back from the template if its ordinal is at least `partition`, and otherwise
-//! from the current revision. That becomes the template's once all pods have it. So only a pod at that border can change alone.
+//! A StatefulSet has two revisions: the current one, and that of its template. A deleted pod is recreated from the
+//! template if its ordinal is at least `partition`, and otherwise from the current revision. Once all pods have the
+//! template's revision, it becomes the current one. So only a pod next to the partition can be changed without
+//! affecting others.
 
 /// How a pod, or a revision, starts its broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,11 +12,12 @@ pub(super) enum PodLaunch {
     Own,
     /// With the new image, and with our script.
     Kraft,
-    /// It has parts of both, because the operator's manifests were applied over ours. It runs on ZooKeeper.
+    /// It has parts of both, because the operator's manifests were applied over ours. The broker runs in ZooKeeper
+    /// mode.
     Mixed,
 }
 
-/// The launches of a StatefulSet.
+/// How a StatefulSet's pods, its template and its current revision start their brokers.
 #[derive(Debug, Clone)]
 pub(super) struct PodLine {
     /// By ordinal.
@@ -23,7 +26,7 @@ pub(super) struct PodLine {
     pub(super) current: PodLaunch,
 }
 
-/// What the StatefulSet must have so that one pod changes, and no other.
+/// The template and the partition that the StatefulSet must have so that the pod `ordinal` changes, and no other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LineMove {
     pub(super) ordinal: usize,
@@ -32,13 +35,19 @@ pub(super) struct LineMove {
 }
 
 impl PodLine {
-    /// The next move towards `goal`; `None` if all pods are there.
+    /// The next move towards `goal`; `None` if all pods have reached it.
     pub(super) fn plan_move(&self, goal: PodLaunch) -> Option<LineMove> {
         let is_due = |launch: &PodLaunch| *launch != goal;
-        if (goal, self.template, self.current) == (PodLaunch::Own, PodLaunch::Kraft, PodLaunch::Own) {
+        // In the middle of a migration the current revision is still the operator's. So a rollback keeps our template, and
+        // raises the partition past the lowest migrated pod.
+        let is_early_rollback =
+            goal == PodLaunch::Own && self.template == PodLaunch::Kraft && self.current == PodLaunch::Own;
+        if is_early_rollback {
             let ordinal = self.pods.iter().position(is_due)?;
             return Some(LineMove { ordinal, template: PodLaunch::Kraft, partition: ordinal + 1 });
         }
+        // Otherwise the highest pod that is due gets the template, and the partition protects the lower ones that are
+        // due.
         let ordinal = self.pods.iter().rposition(is_due)?;
         let partition = self.pods[..ordinal].iter().rposition(is_due).map_or(0, |lower| lower + 1);
         Some(LineMove { ordinal, template: goal, partition })

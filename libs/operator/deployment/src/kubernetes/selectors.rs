@@ -9,7 +9,7 @@ pub(super) fn has_labels(labels: &Value, wanted: &Value) -> bool {
     wanted.as_object().into_iter().flatten().all(|(key, value)| labels[key] == *value)
 }
 
-/// The same for a selector with `matchLabels` and `matchExpressions`.
+/// Whether a selector with `matchLabels` and `matchExpressions` matches `labels`.
 pub(super) fn is_selected(labels: &Value, selector: &Value) -> bool {
     let holds = |expression: &Value| {
         let value = &labels[text(&expression["key"])];

@@ -156,13 +156,13 @@ impl FoundStatefulSet {
             && folder.read_nested(POD_TEMPLATE_FILE).is_none()
         {
             let services = section.kubectl().get(&["services"]).await?;
-            let own = section.derive_pod_template(&BrokerModel {
+            let pod_template = section.derive_pod_template(&BrokerModel {
                 set: &set,
                 services: &services,
                 process: &broker.process,
                 user,
             });
-            let object = json!({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": section.name_controllers()}, "template": own});
+            let object = json!({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": section.name_controllers()}, "template": pod_template});
             let yaml = section.kubectl().render(&[object]).await?;
             folder.write_nested(POD_TEMPLATE_FILE, format!("{HEADING}{yaml}").as_bytes())?;
         }
@@ -181,12 +181,13 @@ impl FoundStatefulSet {
     /// Such a pod does not start, or the image can't be used.
     pub async fn complete(&self, file: &mut MigrationFile, folder: &MigrationFolder) -> Result<TargetRelease, Failure> {
         let ControllersSection { listen_host, program, data_directory, user, .. } = &mut file.controllers;
-        // A new pod's name is not known in DNS at once.
+        // A new pod's name does not resolve at once, so the controller can't bind to it.
         *listen_host = Some("0.0.0.0".to_owned());
         *program = format!("{data_directory}/zk2kraft");
         *user = self.user.to_string();
-        let own = self.section.read_pod_template(folder).await?;
-        let test_pod = SmokeTestPod::start(&self.section, &own, &self.template["spec"], &file.controllers).await?;
+        let pod_template = self.section.read_pod_template(folder).await?;
+        let test_pod =
+            SmokeTestPod::start(&self.section, &pod_template, &self.template["spec"], &file.controllers).await?;
         file.brokers.release.clone_from(&test_pod.image.release);
         file.brokers.hosts = self.pods.clone();
         file.statefulset = Some(self.section.clone());

@@ -1,4 +1,4 @@
-//! The two files with which all brokers start once the migration has ended, made from each pod's own. Pure.
+//! Merges the pods' own files into the two files with which all brokers start once the migration has ended. Pure.
 //!
 //! A setting gets the first of these forms that gives every pod its present value:
 //!
@@ -54,7 +54,7 @@ pub(super) struct PodSettings {
     pub(super) chart_file: Option<(String, Properties)>,
 }
 
-/// It has no `Debug`, because of the secrets.
+/// The settings and the script that all brokers share. It has no `Debug`, because it contains secrets.
 #[derive(Default)]
 pub(super) struct SharedFiles {
     settings: Properties,
@@ -62,12 +62,12 @@ pub(super) struct SharedFiles {
     pub(super) secrets: Properties,
     /// For each pod, the variables that only the script has.
     table: BTreeMap<String, Vec<(String, String)>>,
-    /// The id of the pod with the number 0, if the others count up from it.
+    /// The `node.id` of the pod with ordinal 0, if the other pods' ids count up from it.
     first_id: Option<i64>,
     exports: String,
 }
 
-/// `@{}` stands for a plain `@`.
+/// Escapes `@{` in a literal value. `@{}` stands for a plain `@`.
 fn escape(value: &str) -> String {
     value.replace("@{", "@{}{")
 }
@@ -78,8 +78,9 @@ fn is_variable_name(name: &str) -> bool {
 }
 
 impl PodSettings {
-    /// Kubernetes gives each pod variables for every Service, such as `KAFKA_UI_PORT=tcp://..` and `KAFKA_UI_SERVICE_HOST`, and some images
-    /// take them for settings. Pods that are older than a Service lack them.
+    /// Removes the settings that stem from Kubernetes' service links. Each pod gets variables for every Service, such
+    /// as `KAFKA_UI_PORT=tcp://..` and `KAFKA_UI_SERVICE_HOST`, which some images mistake for settings. They differ
+    /// between pods, because a pod that is older than a Service lacks them.
     pub(super) fn remove_service_links(&mut self) {
         let mut beginnings = Vec::new();
         for (key, value) in self.settings.iter() {
@@ -99,7 +100,8 @@ impl PodSettings {
     fn refer_to_chart_file(&self, key: &str) -> Option<String> {
         let (path, file) = self.chart_file.as_ref()?;
         let value = self.settings.get(key)?;
-        // The controllers' listener has copies of the settings of the one between brokers, such as a store's password.
+        // The controllers' listener has copies of the inter-broker listener's settings, such as a store's password. So
+        // the listener's prefix is ignored in the search.
         let ending = match key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) {
             Some((_listener, setting)) => setting,
             None => key,
@@ -116,23 +118,28 @@ impl PodSettings {
         let spelled = key.to_uppercase().replace(['.', '-'], "_");
         let mut same = Vec::from_iter(usable().filter(|(_, content)| *content == value).map(|(name, _)| name));
         same.sort_by_key(|name| !name.ends_with(&spelled));
-        // Two values may be equal by chance, such as `true`.
+        // Two values may be equal by chance, such as `true`. So the variable must be named after the key, unless this
+        // is a password.
         let name = same
             .first()
             .filter(|name| name.ends_with(&spelled) || is_secret(key) && value.len() >= PASSWORD_LENGTH_MIN)?;
         Some(format!("@{{{name}}}"))
     }
 
-    /// A login with the variables in the place of its passwords, if it has any such.
+    /// A JAAS configuration with references to variables in place of its passwords; `None` if no variable has any of
+    /// them.
     fn refer_within_login(&self, key: &str) -> Option<String> {
         let mut parts = Vec::from_iter(self.settings.get(key)?.split('"').map(escape));
         let mut has_reference = false;
-        for at in (1..parts.len()).step_by(2) {
-            let is_name = parts[at - 1].trim_end_matches([' ', '=']).ends_with("username");
+        // The parts at odd indexes are the quoted values.
+        for index in (1..parts.len()).step_by(2) {
+            let is_username = parts[index - 1].trim_end_matches([' ', '=']).ends_with("username");
             let variable =
-                self.variables.iter().find(|(name, content)| is_variable_name(name) && **content == parts[at]);
-            if let Some((name, _)) = variable.filter(|(_, content)| !is_name && content.len() >= PASSWORD_LENGTH_MIN) {
-                parts[at] = format!("@{{{name}}}");
+                self.variables.iter().find(|(name, content)| is_variable_name(name) && **content == parts[index]);
+            if let Some((name, _)) =
+                variable.filter(|(_, content)| !is_username && content.len() >= PASSWORD_LENGTH_MIN)
+            {
+                parts[index] = format!("@{{{name}}}");
                 has_reference = true;
             }
         }
@@ -148,7 +155,7 @@ impl PodSettings {
     }
 }
 
-/// The one result that `form` has for every pod.
+/// The result of `form`, if it is the same for every pod.
 fn find_common(pods: &[PodSettings], form: impl Fn(&PodSettings) -> Option<String>) -> Option<String> {
     let first = form(pods.first()?)?;
     let is_common = pods.iter().all(|pod| form(pod).as_ref() == Some(&first));
@@ -161,7 +168,7 @@ fn find_reference(pods: &[PodSettings], key: &str) -> Option<String> {
 }
 
 impl SharedFiles {
-    /// `pods` are in the order of their numbers.
+    /// `pods` are in the order of their ordinals.
     pub(super) fn derive(pods: &[PodSettings]) -> Self {
         let mut files = Self { exports: merge_exports(pods), ..Self::default() };
         let offsets =
@@ -182,8 +189,9 @@ impl SharedFiles {
         files
     }
 
-    /// A setting that Kafka does not know may be a secret too. It follows the chart only if it must, because a chart that drops it
-    /// would keep the brokers from starting.
+    /// Chooses the form of a setting that may be a secret, as any setting that Kafka does not know may be. Such an
+    /// unknown setting refers to the chart only if it differs between pods, because the brokers would not start if the
+    /// chart later dropped it.
     fn add_secret(&mut self, pods: &[PodSettings], key: &str) -> String {
         let common = find_common(pods, |pod| pod.settings.get(key).map(str::to_owned));
         if (is_secret(key) || common.is_none())
@@ -191,7 +199,7 @@ impl SharedFiles {
         {
             return reference;
         }
-        // Any other password of that login would get into the ConfigMap.
+        // Every password in the login must be a reference, or the others would end up in the ConfigMap.
         if let Some(login) =
             find_common(pods, |pod| pod.refer_within_login(key)).filter(|login| has_only_references(login))
         {
@@ -313,7 +321,8 @@ fn quote_form(form: &str) -> ShellCommand {
     word
 }
 
-/// A pod that is added later gets the variables of the first.
+/// Merges the pods' `export` lines, with a `case` for pods that differ from the first. A pod that is added later gets
+/// the variables of the first.
 fn merge_exports(pods: &[PodSettings]) -> String {
     let generalize = |pod: &PodSettings| pod.exports.replace(&pod.pod, &format!("${{{POD_VARIABLE}}}"));
     let Some(first) = pods.first().map(generalize) else { return String::new() };

@@ -19,19 +19,19 @@ impl Drop for PodGuard<'_> {
     }
 }
 
-/// Why the init containers of the brokers' StatefulSet `set` may not work with the new image, if they may not. `own` is the template
-/// of the controllers' pods.
+/// Runs the init containers of the brokers' StatefulSet `set` with the new image. Returns why they may not work, or
+/// `None` if they do. `pod_template` is the template of the controllers' pods.
 ///
 /// # Errors
 /// The pod can't be created.
 pub(super) async fn try_init_containers(
     section: &StatefulSetSection,
-    own: &Value,
+    pod_template: &Value,
     set: &Value,
 ) -> Result<Option<String>, Failure> {
     // Scripts take the broker's number from the end of the pod's name.
     let name = format!("{}-trial-{}-0", section.name, crate::setup::generate_digits(6)?);
-    let Some(pod) = section.derive_init_smoke_test(&name, own, set) else { return Ok(None) };
+    let Some(pod) = section.derive_init_smoke_test(&name, pod_template, set) else { return Ok(None) };
     let _guard = PodGuard(section, name.clone());
     section.kubectl().write(&pod).await?;
     for _ in 0..90 {
@@ -39,7 +39,7 @@ pub(super) async fn try_init_containers(
         let statuses = Vec::from_iter(list(&status["initContainerStatuses"]));
         let exit_code = |container: &Value| container["state"]["terminated"]["exitCode"].as_i64();
         if let Some(failed) = statuses.iter().find(|container| exit_code(container).is_some_and(|code| code != 0)) {
-            // Other lines may have a password.
+            // Only a line about a missing program or file is shown, because other lines may contain a password.
             let message = text(&failed["state"]["terminated"]["message"]);
             let missing = message
                 .lines()
@@ -69,20 +69,20 @@ pub(super) struct SmokeTestPod<'a> {
 }
 
 impl<'a> SmokeTestPod<'a> {
-    /// `own` is the template of the controllers' pods, and `brokers` the `spec` of the brokers' template.
+    /// `pod_template` is the template of the controllers' pods, and `brokers` the `spec` of the brokers' template.
     ///
     /// # Errors
     /// The pod does not start, or the image can't be used.
     pub(super) async fn start(
         section: &'a StatefulSetSection,
-        own: &Value,
+        pod_template: &Value,
         brokers: &Value,
         controllers: &ControllersSection,
     ) -> Result<Self, Failure> {
         let name = format!("{}-trial-{}", section.name, crate::setup::generate_digits(6)?);
         let began = Instant::now();
         let guard = PodGuard(section, name.clone());
-        section.kubectl().write(&section.derive_smoke_test_pod(&name, own, brokers, controllers)).await?;
+        section.kubectl().write(&section.derive_smoke_test_pod(&name, pod_template, brokers, controllers)).await?;
         let address = text(&section.kubectl().wait_for_pod(&name).await?["status"]["podIP"]).to_owned();
         Ok(Self {
             _guard: guard,

@@ -1,4 +1,4 @@
-//! Reads what a command prints, up to a bound, because another machine may never stop.
+//! Reads what a command prints, up to a limit, because another machine could keep printing for ever.
 
 use std::io;
 use std::process::{Output, Stdio};
@@ -30,7 +30,7 @@ pub async fn collect_answer(command: &mut Command, input: &[u8]) -> io::Result<O
     collect_answer_from(command.stdin(Stdio::piped()), input).await
 }
 
-/// The same for a command whose standard input has been chosen.
+/// Like [`collect_answer`], for a command whose standard input the caller has already set.
 pub(super) async fn collect_answer_from(command: &mut Command, input: &[u8]) -> io::Result<Output> {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let stdin = child.stdin.take();

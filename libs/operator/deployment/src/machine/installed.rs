@@ -27,9 +27,9 @@ enum JavaOrigin {
 struct JavaCandidate<'a> {
     origin: JavaOrigin,
     home: &'a str,
-    /// Unknown if it was not run.
+    /// Its major version; `None` if it was not run.
     version: Option<u32>,
-    /// A part of it that another user can change; empty if there is none.
+    /// A path in it, or above it, that another user can change; empty if there is none.
     open_part: &'a str,
 }
 
@@ -48,7 +48,8 @@ impl<'a> JavaCandidate<'a> {
         Some(Self { origin, home, version, open_part: fields.next().unwrap_or_default() })
     }
 
-    /// Releases with long-term support come first, and short names before the long ones that an update replaces.
+    /// The sort key. After the origin, releases with long-term support come first, and then shorter paths, because a
+    /// long one has a version that an update changes.
     fn rank(&self) -> (JavaOrigin, u8, usize, &str) {
         let support = match self.version {
             Some(17) => 0,
@@ -97,7 +98,8 @@ fn read_jar_version(name: &str, beginning: &str) -> Option<String> {
     Some(name.strip_prefix(beginning)?.strip_suffix(".jar")?.split('-').next()?.to_owned())
 }
 
-/// `part` is only the first of the paths that are open, so the advice is for the whole release if it lies there.
+/// The failure for a release that another user can change. `part` is only the first such path, so if it lies within the
+/// release, the advice covers the whole release.
 fn refuse_open_release(part: &str, release: &str) -> Failure {
     let command = if !release.is_empty() && Path::new(part).starts_with(release) {
         shell_command!("chown -R root {0} && chmod -R go-w {0}", release)

@@ -1,4 +1,4 @@
-//! Repeats a login that sshd has turned away because too many were under way.
+//! Retries an ssh login that sshd has dropped because too many were in progress.
 //!
 //! All machines are asked at the same time. If the logins pass through one jump host, its sshd drops some as soon as
 //! ten are not authenticated yet (`MaxStartups`). From the first such refusal on, this process spaces out its logins.
@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Keeps within sshd's default if an authentication takes less than a second.
+/// This stays within sshd's default limit as long as an authentication takes less than a second.
 const LOGIN_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const ATTEMPTS_MAX: u32 = 8;
@@ -26,7 +26,7 @@ fn is_turned_away(stderr: &str) -> bool {
 
 /// Decides when a login may begin.
 pub(crate) struct LoginPacer {
-    /// `None` until one was turned away.
+    /// When the latest login was allowed to begin; `None` until sshd has dropped one.
     last_turn: Mutex<Option<Instant>>,
 }
 
@@ -46,7 +46,7 @@ impl LoginPacer {
         }
     }
 
-    /// Returns whether a login that has failed with `stderr` is to be repeated, once the time for that has come.
+    /// Returns whether to retry a login that has failed with `stderr`. If so, it waits for the retry's delay first.
     pub(crate) async fn wait_for_retry(&self, stderr: &str, failures: &mut u32) -> bool {
         *failures += 1;
         if *failures >= ATTEMPTS_MAX || !is_turned_away(stderr) {

@@ -4,7 +4,7 @@
 //! command line.
 //!
 //! - `script` is such a script, and `rights.sh` the rule by which it chooses between root and the server's user;
-//! - `answer` bounds what comes back, and `record` notes each command for an auditor;
+//! - `answer` limits the size of a script's output, and `record` logs each command for an auditor;
 //! - `installed` chooses the Java for the new release.
 
 mod answer;
@@ -50,15 +50,15 @@ pub fn is_shell_safe(text: &str, allowed: &str) -> bool {
         && text.chars().all(|character| character.is_ascii_alphanumeric() || allowed.contains(character))
 }
 
-/// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no
-/// terminal, and does not wait for ever.
+/// A shell in a session of its own. Ctrl-C does not reach it, and because it has no terminal, a password prompt fails
+/// instead of waiting for ever.
 pub(crate) fn detached_shell(command: &str) -> Command {
     let mut shell = Command::new("setsid");
     shell.args(["sh", "-c", command]);
     shell
 }
 
-/// Whether a host means the machine on which it is used, as `localhost` and `127.0.1.1` do.
+/// Whether a host name or address refers to the local machine, as `localhost` and `127.0.1.1` do.
 pub fn is_loopback_address(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
     address.is_ok_and(|address| address.is_loopback()) || host.split('.').next() == Some("localhost")
@@ -78,7 +78,7 @@ pub(crate) fn expand_reach(reach: &str, host: &str) -> String {
 #[derive(Debug, Clone)]
 pub struct RemoteMachine {
     pub(crate) host: String,
-    /// What runs a command there.
+    /// The command prefix that runs a command there, such as `ssh HOST sudo`.
     reach: String,
 }
 
@@ -101,11 +101,11 @@ impl RemoteMachine {
     /// # Errors
     /// The machine can't be reached, or the script fails or takes longer than two minutes.
     pub async fn run(&self, purpose: &str, script: &ShellScript) -> Result<ScriptOutput, Failure> {
-        let late = |_| {
+        let timed_out = |_| {
             Failure::failed(format!("a command on {} did not finish within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
                 .next("see whether that machine is overloaded, or the connection to it hangs; then run the same command again")
         };
-        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(purpose, script, true)).await.map_err(late)??
+        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(purpose, script, true)).await.map_err(timed_out)??
     }
 
     /// Runs a script that goes on even if this process ends, because half of it would leave a server down.
@@ -116,8 +116,8 @@ impl RemoteMachine {
         self.deliver(purpose, script).await?
     }
 
-    /// [`Self::run_to_end`] for a caller that must know whether the script has begun: if so, its own result is the
-    /// inner one.
+    /// Like [`Self::run_to_end`], for a caller that must know whether the script has begun. If it has, the inner result
+    /// is the script's own.
     ///
     /// # Errors
     /// The machine has not answered, so the script may still begin.
@@ -150,7 +150,7 @@ impl RemoteMachine {
                 let failure =
                     Failure::failed(format!("a command on {} has failed", self.host)).whys(error_lines(&output));
                 let user = parsed.text("user");
-                // In a container root is neither needed nor to be had.
+                // In a container root is not needed, and may not be available.
                 if self.is_container() || user == "root" {
                     return Ok(Err(failure));
                 }
@@ -169,7 +169,8 @@ impl RemoteMachine {
     /// The machine can't be reached, or the file can't be read or written.
     pub(crate) async fn upload(&self, from: &Path, to: &str) -> Result<(), Failure> {
         let failed = || Failure::failed(format!("{} was not copied to {}:{to}", from.display(), self.host));
-        // ssh would split a quoted command again. And containerd ends the input of a command that closes its output, as dd does.
+        // Over ssh we use dd, because ssh would split a quoted command again. In a container we use cat, because
+        // containerd ends the input of a command that closes its output, as dd does.
         let copy =
             if self.is_container() { format!("sh -c 'cat >{to} && true'") } else { format!("dd of={to} bs=1048576") };
         let command = format!("{} {copy}", self.reach);
@@ -178,10 +179,10 @@ impl RemoteMachine {
             let mut shell = detached_shell(&command);
             collect_answer_from(shell.stdin(std::fs::File::open(from)?).kill_on_drop(true), &[]).await
         });
-        let late = |_| {
+        let timed_out = |_| {
             failed().why(format!("that took more than {} s", UPLOAD_TIMEOUT.as_secs())).next("check the connection")
         };
-        let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(late)?;
+        let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(timed_out)?;
         record.end(&output);
         let output = output.map_err(|error| failed().because(&error))?;
         if output.status.success() {
@@ -221,10 +222,10 @@ async fn log_in<F: Future<Output = io::Result<Output>>>(run: impl Fn() -> F) -> 
 
 /// What a command has written to stderr, or else how it has ended.
 fn error_lines(output: &Output) -> Vec<String> {
-    let said = String::from_utf8_lossy(&output.stderr);
-    match said.trim() {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    match stderr.trim() {
         "" => vec![format!("it ended with {}", output.status)],
-        said => said.lines().take(ERROR_LINES_MAX).map(|line| format!("{line:.2000}")).collect(),
+        stderr => stderr.lines().take(ERROR_LINES_MAX).map(|line| format!("{line:.2000}")).collect(),
     }
 }
 

@@ -20,7 +20,7 @@ use super::script::{HIDDEN_LABEL, SHOWN_LABEL, ShellScript, checksum};
 const FOLDER: &str = "scripts";
 const FILE: &str = "record.jsonl";
 
-/// The folder of the record. It belongs to the process, so that no caller can run a command past it.
+/// The folder of the record. It is global, so that no caller can run a command without it being recorded.
 static RECORD_FOLDER: OnceLock<PathBuf> = OnceLock::new();
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
 
@@ -43,7 +43,7 @@ impl RecordedCommand {
         Self::begin_with(machine, json!({"purpose": purpose, "command": command}))
     }
 
-    /// The same for a command that reads a script.
+    /// Like [`Self::begin`], for a command that reads a script. The script is recorded too, without its secrets.
     pub(super) fn begin_script(machine: &str, purpose: &str, command: &str, script: &ShellScript) -> Self {
         let functions = script.render_functions();
         let name = format!("functions-{:.16}.sh", checksum(functions.as_bytes()));
@@ -92,7 +92,8 @@ impl Drop for RecordedCommand {
     }
 }
 
-/// A full disk on the operator's machine must not stop a rollback, so a failure is only reported.
+/// Calls `write` with the record's folder. A failure is only logged, because a full disk on the operator's machine must
+/// not stop a rollback.
 fn write_in_folder(write: impl FnOnce(&Path) -> io::Result<()>) {
     static WARNING: Once = Once::new();
     let Some(folder) = RECORD_FOLDER.get() else { return };
@@ -114,7 +115,8 @@ fn replace_encoded(text: &str, label: &str, replace: impl Fn(&str) -> String) ->
     replaced
 }
 
-/// The calls of a script with the size of each file in its place, and with its commands in plain text.
+/// A script's calls as the record shows them: each hidden value is replaced by its size, and each encoded command is
+/// decoded.
 fn remove_secrets(calls: &str) -> String {
     let decode = |encoded: &str| STANDARD.decode(encoded).unwrap_or_default();
     let calls = replace_encoded(calls, HIDDEN_LABEL, |encoded| format!("<{} bytes>", decode(encoded).len()));

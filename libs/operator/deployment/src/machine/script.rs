@@ -22,7 +22,7 @@ pub fn encode(bytes: impl AsRef<[u8]>) -> String {
     format!("{HIDDEN_LABEL}{}", STANDARD.encode(bytes))
 }
 
-/// The same for a command that has no secret, and may have several lines. The record of scripts shows it.
+/// Like [`encode`], for a command that contains no secret, and may have several lines. The record of scripts shows it.
 pub(crate) fn encode_command(command: &str) -> String {
     format!("{SHOWN_LABEL}{}", STANDARD.encode(command))
 }
@@ -47,8 +47,8 @@ impl ShellScript {
         Self { functions, user: String::new(), lines: Vec::new() }
     }
 
-    /// Names the user of the server that the script is about, by name or by id. The script takes on that user wherever
-    /// root must not work.
+    /// Sets the user of the server that the script is about, by name or by id. The script switches to that user
+    /// wherever it must not act as root.
     #[must_use]
     pub(crate) fn for_user(self, user: &str) -> Self {
         Self { user: user.to_owned(), ..self }
@@ -61,7 +61,8 @@ impl ShellScript {
         self
     }
 
-    /// The same for a command that may have several lines, which quoting would not keep.
+    /// Sets a variable to a command. It is encoded, because it may have several lines, which quoting would not
+    /// preserve.
     #[must_use]
     pub(crate) fn with_command(mut self, name: &'static str, command: &str) -> Self {
         self.lines.push(format!("{name}=$(decode {})", encode_command(command)));
@@ -75,8 +76,8 @@ impl ShellScript {
         self
     }
 
-    /// A shell reads the braces to their end before it runs anything in them, so a connection that breaks early changes
-    /// nothing.
+    /// The whole script. The calls are in braces, because a shell reads up to the closing brace before it runs any of
+    /// them. So a connection that breaks early changes nothing.
     pub(crate) fn text(&self) -> String {
         format!(
             "{}\n{{\necho; echo {BEGIN}; exec 3>&1 >/dev/null; id -un 2>/dev/null | emit user\n{}\n}} </dev/null\n",
@@ -114,7 +115,7 @@ impl ScriptOutput {
         Some(Self::of_lines(lines))
     }
 
-    /// A value that is such a report itself.
+    /// Parses a value that is itself the output of a script.
     pub(crate) fn nested(&self, name: &str) -> Option<Self> {
         if !self.has(name) {
             return None;

@@ -29,7 +29,7 @@ const BUFFER_BYTES: usize = 256 * 1024;
 /// The address on the loopback interface for each host and port that is forwarded.
 static FORWARDED: Mutex<BTreeMap<(String, u16), SocketAddr>> = Mutex::new(BTreeMap::new());
 
-/// The containers from which connections are made. The first that runs is taken.
+/// Makes connections from inside a container. It uses the first of its containers that runs.
 #[derive(Debug, Clone)]
 pub struct ContainerTunnel {
     containers: Arc<[RemoteMachine]>,
@@ -44,7 +44,7 @@ impl ContainerTunnel {
     /// Changes the servers of `client` to addresses that lead to them. The connector's messages keep the servers' own names.
     ///
     /// # Errors
-    /// No port or thread can be had.
+    /// A local port can't be opened, or a thread can't be started.
     pub fn forward_zookeeper(&self, client: &mut ZkClientConfig) -> Result<Arc<dyn ZkConnector>, Failure> {
         let forwarded =
             client.connect.servers().iter().map(|server| Ok(self.forward(&server.host, server.port)?.to_string()));
@@ -58,7 +58,7 @@ impl ContainerTunnel {
     /// its own, because it must outlast the caller's runtime.
     ///
     /// # Errors
-    /// No port or thread can be had.
+    /// A local port can't be opened, or a thread can't be started.
     fn forward(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
         let mut forwarded = FORWARDED.lock();
         let tunnel = self.clone();
@@ -109,7 +109,8 @@ impl ZkConnector for ForwardedConnector {
     async fn connect(&self) -> Result<Arc<dyn ZkSession>, ConnectError> {
         self.inner.connect().await.map_err(|mut error| {
             match &mut error {
-                // The reason is what a probe has found, and that has only seen the tunnel. The log has the true one.
+                // The original reason comes from a probe that has only reached the tunnel. The true reason is in the
+                // log.
                 ConnectError::Unreachable { servers, reason, .. } => {
                     *servers = self.describe();
                     *reason = "no server could be reached from inside a broker's container".to_owned();
@@ -159,19 +160,19 @@ async fn connect_from(
 
     if output.read_u8().await.is_err() {
         record.end_with("failed: no connection");
-        let mut said = Vec::new();
+        let mut message = Vec::new();
         if let Some(stderr) = child.stderr.take() {
-            stderr.take(4096).read_to_end(&mut said).await?;
+            stderr.take(4096).read_to_end(&mut message).await?;
         }
-        let said = String::from_utf8_lossy(&said).lines().next().unwrap_or_default().to_owned();
-        let kind = if said.contains("connect: Connection refused") {
+        let message = String::from_utf8_lossy(&message).lines().next().unwrap_or_default().to_owned();
+        let kind = if message.contains("connect: Connection refused") {
             io::ErrorKind::ConnectionRefused
         } else {
             io::ErrorKind::Other
         };
-        let error = io::Error::new(kind, format!("from {}: {said}", container.host));
+        let error = io::Error::new(kind, format!("from {}: {message}", container.host));
         // The relay's bash begins its messages with the host, which is its `$0`.
-        let is_from_relay = format!(": {said}").contains(&format!(": {host}: "));
+        let is_from_relay = format!(": {message}").contains(&format!(": {host}: "));
         if is_from_relay {
             return Err(TunnelError::HostUnreachable(error));
         }
@@ -185,7 +186,7 @@ async fn connect_from(
             _ = copy(&mut requests, &mut input) => {}
             _ = copy(&mut output, &mut answers) => {}
         }
-        // The relay ends with its input. A client that is killed may leave it behind.
+        // Closing its input ends the relay. Killing kubectl or docker instead could leave it running in the container.
         drop((input, requests, answers));
         _ = tokio::time::timeout(super::SCRIPT_TIMEOUT, child.wait()).await;
         record.end_with("succeeded");

@@ -35,7 +35,7 @@ impl<'a> BrokerMachines<'a> {
 
 struct BrokerSwitch<'a> {
     changer: &'a dyn MachineChanger,
-    /// Or why the broker would not start.
+    /// The planned restart, or why the broker would not start.
     restart: Result<BrokerRestart, Failure>,
 }
 

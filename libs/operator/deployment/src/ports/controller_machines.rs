@@ -129,7 +129,7 @@ impl ControllerServers for ControllerMachines<'_> {
         let host = self.find_host(id)?;
         let file = host.read_kafka_draft().await?;
         let passed = self.passed_checks.borrow_mut().remove(&id);
-        if passed.is_some_and(|(checked, at)| checked == file && at.elapsed() < KAFKA_CHECK_VALIDITY) {
+        if passed.is_some_and(|(checked, checked_at)| checked == file && checked_at.elapsed() < KAFKA_CHECK_VALIDITY) {
             return Ok(());
         }
         host.check_kafka(&file).await?;

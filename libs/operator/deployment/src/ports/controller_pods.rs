@@ -21,7 +21,7 @@ use crate::setup::MigrationSetup;
 pub(super) struct ControllerPods<'a> {
     setup: &'a MigrationSetup,
     pods: ControllerSet<'a>,
-    /// What is inside the pods.
+    /// Does the work inside the pods, as on machines.
     machines: ControllerMachines<'a>,
     /// Held while the pods are created.
     creating: Mutex<()>,
@@ -32,7 +32,8 @@ impl<'a> ControllerPods<'a> {
         Self { setup, pods, machines: ControllerMachines::new(setup, Rc::new(RootShell)), creating: Mutex::default() }
     }
 
-    /// What the pods share goes with the last of them.
+    /// Whether this controller has the highest id. The objects that the pods share are changed or removed with that
+    /// one.
     fn is_last(&self, id: NodeId) -> bool {
         self.setup.file.controllers.members().all(|(other, _)| other <= id)
     }
@@ -91,7 +92,7 @@ impl ControllerServers for ControllerPods<'_> {
     }
 
     async fn stop(&self, id: NodeId) -> Result<(), Failure> {
-        // They may be being created for another controller.
+        // Wait in case the pods are just being created for another controller.
         drop(self.creating.lock().await);
         if self.pods.exists().await? { self.machines.stop(id).await } else { Ok(()) }
     }

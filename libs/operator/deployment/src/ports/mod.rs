@@ -1,4 +1,5 @@
-//! The ports of [`rollout`] for servers. They only translate: the decisions are in that crate.
+//! Implements the traits of [`rollout`] for brokers and controllers. These types only translate: that crate makes the
+//! decisions.
 //!
 //! | the servers | brokers | controllers |
 //! | --- | --- | --- |

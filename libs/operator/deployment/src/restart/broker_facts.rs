@@ -13,7 +13,8 @@ use crate::restart::disks::BrokerLogs;
 /// A broker's machine, and its file and its log directories if those were read.
 pub type InspectedBroker = (MachineFacts, Option<(BrokerFile, BrokerLogs)>);
 
-/// Keeps ZooKeeper's closed ports only if all are closed: a server may be down.
+/// Removes the faults about closed ports of ZooKeeper's `servers` unless all of them are closed, because one server may
+/// just be down.
 pub fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
     let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
     if !closed.iter().all(|fault| machine.faults.contains(fault)) {
@@ -37,7 +38,8 @@ pub fn convert_settings(
     Ok(new)
 }
 
-/// Where a broker runs with other settings than its `file` has. One that does not answer at this `listener` has its own finding.
+/// The settings with which a broker runs, but which differ from its `file`. Empty if the broker does not answer at this
+/// `listener`, because that is reported elsewhere.
 pub async fn find_changed_settings(
     id: NodeId,
     file: &BrokerConfig,

@@ -1,4 +1,5 @@
-//! What keeps a broker from starting in KRaft mode as it runs now. Each of these is for a person to put right.
+//! The checks that refuse a restart because the broker would not start in KRaft mode as it runs now. Only the operator
+//! can fix these.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,12 +25,12 @@ pub(crate) fn check_started_with_file(
     file: &BrokerConfig,
     running: &BTreeMap<String, Option<String>>,
 ) -> Result<(), Failure> {
-    let found = differences(file, running);
-    if found.is_empty() {
+    let mismatches = differences(file, running);
+    if mismatches.is_empty() {
         return Ok(());
     }
     Err(Failure::failed(format!("broker {id} was started with other settings than this file has"))
-        .whys(found.iter().map(ToString::to_string))
+        .whys(mismatches.iter().map(ToString::to_string))
         .with_code(Acceptance::new(Code::FileChanged, id))
         .next_by(
             OperatorAction::accept_for(Code::FileChanged, [id]),
@@ -37,8 +38,9 @@ pub(crate) fn check_started_with_file(
         ))
 }
 
-/// The facts for the restart of a broker with this file and these `dynamic` configs. Of the shared settings only those are
-/// compared that a running broker hides, such as `super.users`, because the controllers keep comparing the others.
+/// The facts for the restart of a broker with this file and these `dynamic` configs. Of the cluster-wide settings, only
+/// those that a running broker does not reveal are included, such as `super.users`, because the controllers compare the
+/// others continuously.
 pub(crate) fn describe_settings(
     id: NodeId,
     file: &BrokerConfig,
@@ -62,7 +64,8 @@ pub(crate) fn describe_settings(
     facts
 }
 
-/// Those of `replicas` that a restart would set aside, because they lack their topic's id, or are about to lose it by a move to another disk.
+/// The names in `replicas` that a restart would set aside as strays, because they lack their topic id, or are about to
+/// lose it in a move to another disk.
 pub(crate) fn find_replicas_without_id(dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> BTreeSet<String> {
     let without_id =
         dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| replica.topic_id.is_none()).map(ReplicaDir::name);

@@ -51,14 +51,14 @@ impl BrokerDisks {
     /// are on another machine, because then this machine has none of them.
     pub fn list_unformatted_dirs(&self) -> Vec<(String, String)> {
         let Some(used) = &self.used else { return Vec::new() };
-        let prepared = |dir: &PathBuf| {
+        let explain = |dir: &PathBuf| {
             let reason = format!(
                 "{} has no {META_PROPERTIES}, and a broker in KRaft mode does not start without it",
                 dir.display()
             );
             (reason, build_format_dir_command(used, dir))
         };
-        self.unused.iter().map(prepared).collect()
+        self.unused.iter().map(explain).collect()
     }
 }
 
@@ -66,16 +66,17 @@ pub(crate) fn has_migration_settings(broker: &BrokerConfig) -> bool {
     broker.get("zookeeper.metadata.migration.enable").is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
-/// The reason and the command for a metadata log that a migration which was rolled back has left in a log directory.
+/// The reason and the remedy for a metadata log that was left in a log directory by a migration that was rolled back.
 pub(crate) fn describe_leftover_log(log: &Path, has_migration_settings: bool) -> (String, String) {
-    // With migration settings it has the directory open, and shuts down at the next election if that is gone.
+    // A broker with migration settings has the directory open, and shuts down at the next election if it is gone.
     let when = if has_migration_settings { "is stopped" } else { "does not run in KRaft mode" };
     let reason =
         format!("{} is left from an earlier attempt, so the controllers would reject the broker", log.display());
     (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
 }
 
-/// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
+/// The command that formats a new log directory, by copying `meta.properties` from one in use. `directory.id` is left
+/// out, because the broker creates a new one for each directory.
 fn build_format_dir_command(used: &Path, new: &Path) -> String {
     let used = used.join(META_PROPERTIES).quoted();
     format!(

@@ -15,12 +15,14 @@ pub fn find_libs(release: &Path) -> Result<PathBuf, Failure> {
     })
 }
 
-/// What the output of `kafka-storage.sh info` says: `None` if it accepts the configuration.
+/// Parses the output of `kafka-storage.sh info`. Returns why the tool refuses the configuration, or `None` if it
+/// accepts it.
 ///
 /// # Errors
-/// The output is not that of the tool: its last line.
+/// The tool has not run properly. The error has the most relevant line of the output.
 pub fn parse_storage_tool_output(text: &str) -> Result<Option<String>, MissingFact> {
-    // It prints directories once it has accepted the configuration, and their problems, which are not the file's.
+    // The tool lists directories only once it has accepted the configuration. Any problems that it finds concern them,
+    // and not the file.
     if ["Found log director", "Found metadata", "Found problem"].iter().any(|line| text.contains(line)) {
         return Ok(None);
     }

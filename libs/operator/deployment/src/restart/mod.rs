@@ -2,7 +2,8 @@
 //!
 //! - [`disks`]: log directories with which a broker in KRaft mode does not start;
 //! - `checks`: the refusals, each with its next step;
-//! - `prepare`: the gate of every restart, which gives the new configuration if nothing would keep it from starting;
+//! - `prepare`: converts the configuration before every restart, and returns it if nothing would keep the broker from
+//!   starting;
 //! - [`parse_storage_tool_output`]: the answer of Kafka's own classes to the new configuration.
 
 pub mod broker_facts;

@@ -1,5 +1,5 @@
-//! The gate before a broker's restart into KRaft mode. It makes the new configuration, gathers what can be seen on the
-//! broker's machine, and applies the rules of [`CheckOccasion::Restart`] to it.
+//! The checks that a broker must pass before its restart into KRaft mode. [`RestartGate`] makes the new configuration,
+//! gathers the facts on the broker's machine, and applies the rules of [`CheckOccasion::Restart`] to them.
 
 use std::time::Duration;
 
@@ -36,10 +36,11 @@ pub struct PreparedConfig {
     pub remarks: Vec<String>,
 }
 
-/// What the gate sees of a broker where it runs: on a machine, or in a pod.
+/// Gives [`RestartGate`] access to a broker where it runs: on a machine, or in a pod.
 #[async_trait(?Send)]
 pub trait BrokerInspector {
-    /// Whatever would keep it from starting with its `new` file, and from reaching these addresses; and its log directories.
+    /// Finds anything that would keep the broker from starting with its `new` file, or from reaching these addresses.
+    /// Also returns its log directories.
     async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>);
 
     /// Its log directories as they are now.
@@ -83,7 +84,7 @@ pub async fn prepare_on_machine(
     RestartGate::new(host.id, before, &file.accept).pass_on_machine(file, host, host.config()).await
 }
 
-/// What is known so far about the restart of one broker.
+/// Converts and checks one broker's configuration before its restart, and collects the facts and remarks on the way.
 pub struct RestartGate<'a> {
     id: NodeId,
     before: &'a RestartBaseline,
@@ -119,8 +120,8 @@ impl<'a> RestartGate<'a> {
 
         let (mut machine, dirs) =
             host.inspect(Some(&new), &file.advertised_addresses(&file.controllers.listener)).await;
-        // A broker that is down has no counts. One that has just answered the controller has, even if its machine hides
-        // them.
+        // A broker that is down has no request counts, and that is fine. But if it has just answered the controller,
+        // and we can't find its process, then it has counts that we have failed to read.
         let runs_on_zookeeper =
             self.before.started_with.as_ref().is_ok_and(|settings| !settings.contains_key("process.roles"));
         if runs_on_zookeeper && !host.runs_on_zookeeper() {
@@ -136,11 +137,11 @@ impl<'a> RestartGate<'a> {
         self.facts.controllers.target = file.target_release();
         self.apply_rules()?;
 
-        // A topic that is being created or deleted lacks its id for a moment.
-        let doubted = find_replicas_without_id(&dirs, &self.before.replicas_to_check);
-        if !doubted.is_empty() {
+        // A topic that is being created or deleted lacks its id for a moment, so we look a second time.
+        let without_id = find_replicas_without_id(&dirs, &self.before.replicas_to_check);
+        if !without_id.is_empty() {
             sleep(SECOND_READING_DELAY).await;
-            check_topic_ids(self.id, &host.list_log_directories().await?, &doubted)?;
+            check_topic_ids(self.id, &host.list_log_directories().await?, &without_id)?;
         }
         Ok(PreparedConfig { new, remarks: self.remarks })
     }
@@ -196,7 +197,8 @@ impl<'a> RestartGate<'a> {
         Ok(new)
     }
 
-    /// An interrupted restart has replaced the file, after its settings had passed this gate.
+    /// Uses a file that is for KRaft mode already. An interrupted restart has written it, after its settings had passed
+    /// these checks.
     fn keep_converted(&mut self, converted: &BrokerConfig) -> Properties {
         self.facts.gathered.insert(FactSource::Settings);
         self.remarks.push("the file is for KRaft mode already, and is used as it is".to_owned());
@@ -222,14 +224,16 @@ impl<'a> RestartGate<'a> {
             .map_err(|failure| failure.next("restart the controllers one by one, and run this again"))?;
         refuse(&blockers, &format!("broker {id} can't be restarted with the new release")).map_err(|failure| {
             match Vec::from_iter(blockers.iter().flat_map(|finding| finding.accept.clone())) {
-                all if all.is_empty() => failure,
-                all => failure.next_by(OperatorAction::Accept(all), "or, once you know that it does no harm, go on"),
+                acceptances if acceptances.is_empty() => failure,
+                acceptances => failure
+                    .next_by(OperatorAction::Accept(acceptances), "or, once you know that it does no harm, go on"),
             }
         })
     }
 }
 
-/// The release that the controllers' file names. They refuse an invalid value.
+/// The target release in the controllers' file. It needs no validation here, because the controllers refuse an invalid
+/// value.
 fn find_target(controller: &Properties) -> TargetRelease {
     controller.get(keys::TARGET_RELEASE).and_then(|value| value.trim().parse().ok()).unwrap_or_default()
 }

@@ -13,7 +13,7 @@ use crate::machine::is_shell_safe;
 pub const QUORUM: &str = "quorum";
 pub(crate) const METRICS: &str = "metrics";
 
-/// The addresses of one listener, where they are not the controller's host and its usual port.
+/// Overrides for the addresses of one listener. The default is the controller's host with the listener's usual port.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListenerAddresses {
@@ -30,29 +30,29 @@ enum AddressList {
 }
 
 impl MigrationFile {
-    /// The name of everything that a controller listens for, each with its usual port.
+    /// The name of each of a controller's listeners, with its usual port.
     pub(crate) fn list_listeners(&self) -> impl Iterator<Item = (&str, u16)> {
         let controllers = &self.controllers;
-        let own = [
+        let fixed = [
             (QUORUM, ControllerPort::Peers),
             (METRICS, ControllerPort::Metrics),
             (&controllers.listener, ControllerPort::Own),
         ];
-        let own = own.map(|(name, port)| (name, controllers.port(port)));
-        own.into_iter().chain(self.relays().map(|(name, port)| (name.as_str(), port)))
+        let fixed = fixed.map(|(name, port)| (name, controllers.port(port)));
+        fixed.into_iter().chain(self.relays().map(|(name, port)| (name.as_str(), port)))
     }
 
-    /// The address at which controller `id` listens for one of these.
+    /// The address that controller `id` binds for this listener.
     pub(crate) fn bound_address(&self, listener: &str, id: NodeId) -> String {
         self.find_address(listener, id, |addresses| addresses.listen.as_ref(), self.controllers.listen_host.as_deref())
     }
 
-    /// The address at which others reach it there.
+    /// The address at which others reach controller `id` for this listener.
     pub fn advertised_address(&self, listener: &str, id: NodeId) -> String {
         self.find_address(listener, id, |addresses| addresses.advertise.as_ref(), None)
     }
 
-    /// The same for all controllers.
+    /// The advertised addresses of all controllers for this listener.
     pub(crate) fn advertised_addresses(&self, listener: &str) -> Vec<String> {
         self.controllers.members().map(|(id, _)| self.advertised_address(listener, id)).collect()
     }
@@ -98,8 +98,8 @@ impl MigrationFile {
             if advertise.is_some() && [QUORUM, METRICS].contains(&name.as_str()) {
                 return wrong("it can only have listen, because it is reached by controllers.hosts and first_port");
             }
-            let is_short = |list: &AddressList| matches!(list, AddressList::InOrderOfHosts(all) if all.len() != controllers.hosts.len());
-            if listen.iter().chain(advertise).any(is_short) {
+            let has_wrong_length = |list: &AddressList| matches!(list, AddressList::InOrderOfHosts(all) if all.len() != controllers.hosts.len());
+            if listen.iter().chain(advertise).any(has_wrong_length) {
                 return wrong("a list must have one address for each of controllers.hosts");
             }
             let advertised = self.advertised_addresses(name);

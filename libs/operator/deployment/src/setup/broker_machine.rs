@@ -49,13 +49,14 @@ pub struct BrokerMachine {
 /// The process of a broker.
 pub(crate) struct RunningBroker {
     pub(crate) pid: u32,
-    /// In ticks since the boot. Together with the id it names one process for good.
+    /// Its start time in clock ticks since the boot. Together with the id, which may be reused, it identifies the
+    /// process.
     start_time: u64,
     /// Its words, each followed by a zero byte. They may contain passwords.
     pub(crate) command_line: String,
     /// Whether it was started with the old file, although there is one for KRaft mode.
     pub(crate) has_old_file: bool,
-    /// The settings there.
+    /// The settings that its command line sets with `--override`.
     pub(crate) overrides: Vec<(String, String)>,
 }
 
@@ -84,12 +85,12 @@ impl<'a> BrokerProcess<'a> {
     }
 }
 
-/// The files by which a broker is looked for.
+/// The configuration files by which a broker's process is recognized.
 #[derive(Debug, Clone, Copy)]
 struct WantedFiles<'a> {
-    /// The operator's; `None` for any.
+    /// The operator's file; `None` matches any.
     config: Option<&'a str>,
-    /// That for KRaft mode, which counts if it exists.
+    /// The file for KRaft mode, which takes precedence if it exists.
     kraft_config: &'a str,
     has_kraft_config: bool,
 }
@@ -114,19 +115,20 @@ struct BrokerOptions<'a> {
     overrides: Vec<(&'a str, &'a str)>,
 }
 
-/// Reads `/proc/PID/cmdline`, in which values keep their spaces. Returns `None` if it has an argument that might set
-/// something unseen.
+/// Parses `/proc/PID/cmdline`, in which values keep their spaces. Returns `None` if the broker has an argument other
+/// than its file and `--override`, because that might change a setting without our noticing.
 fn parse_command_line(text: &str) -> Option<BrokerOptions<'_>> {
     let words: Vec<_> = text.split_terminator('\0').collect();
-    let (java, own) = words.split_at(words.iter().position(|word| *word == MAIN_CLASS)?);
-    let mut arguments = own.iter().copied().skip(2);
+    let (java_words, kafka_words) = words.split_at(words.iter().position(|word| *word == MAIN_CLASS)?);
+    // Skip the main class and the path of the file.
+    let mut arguments = kafka_words.iter().copied().skip(2);
     let mut overrides = Vec::new();
     while let Some(argument) = arguments.next() {
         let setting = if argument == "--override" { arguments.next() } else { argument.strip_prefix("--override=") }?;
         overrides.push(setting.split_once('=').unwrap_or((setting, "")));
     }
     // With `==` Java reads only that file. The last such option wins.
-    let jaas = java.iter().rev().find_map(|word| word.strip_prefix(JAAS_OPTION));
+    let jaas = java_words.iter().rev().find_map(|word| word.strip_prefix(JAAS_OPTION));
     Some(BrokerOptions { jaas: jaas.map(|path| path.trim_start_matches('=').trim_start_matches("file:")), overrides })
 }
 
@@ -143,7 +145,7 @@ impl BrokerMachine {
         Self::read_either(machine, identity, config, "").await
     }
 
-    /// The same, but the file `kraft_config` counts if it exists.
+    /// Like [`Self::read`], but reads the file `kraft_config` instead if it exists.
     pub(crate) async fn read_either(
         machine: RemoteMachine,
         identity: BrokerIdentity<'_>,
@@ -204,8 +206,8 @@ impl BrokerMachine {
         }
     }
 
-    /// Reads each of these processes as its own user, and returns the one that has its lock. If none has, the failure to
-    /// read one may be the reason.
+    /// Reads each of these processes as its own user, and returns the one that holds the lock of its log directories.
+    /// If none does, the first failure to read a process is returned, because it may be the reason.
     async fn find_lock_holder(
         machine: &RemoteMachine,
         processes: &[BrokerProcess<'_>],
@@ -243,7 +245,8 @@ impl BrokerMachine {
         }
     }
 
-    /// Whether its process has the lock of a log directory. It also learns the name of its user.
+    /// Whether the process holds the lock of one of its log directories. Also replaces the user's id in `self` with its
+    /// name.
     async fn confirm_lock(&mut self) -> Result<bool, Failure> {
         let directories: ShellCommand = self.list_log_dirs().iter().map(|dir| shell_command!(" {}", dir)).collect();
         let check = shell_command!("check_lock{}; echo \"$user\" | emit user-name", directories);
@@ -264,7 +267,7 @@ impl BrokerMachine {
         let has_old_file = wanted.has_kraft_config && started_with != wanted.kraft_config;
         let path = match wanted.config {
             _ if wanted.has_kraft_config => wanted.kraft_config,
-            Some(own) if started_with == wanted.kraft_config => own,
+            Some(operators_file) if started_with == wanted.kraft_config => operators_file,
             _ => started_with,
         };
 
@@ -298,8 +301,9 @@ impl BrokerMachine {
         Ok(self)
     }
 
-    /// The path of a running broker's file is from its command line. That of any other is from the operator, and its
-    /// user may lack the groups with which its service reads it.
+    /// Reads the broker's configuration. If the broker runs, the path comes from its command line, so the file is read
+    /// as its user. Otherwise the path comes from the operator, and the user may lack the groups with which the service
+    /// reads the file.
     async fn read_config_file(&self) -> Result<Properties, Failure> {
         let path = &self.config_path;
         if self.process.is_some() {
@@ -311,7 +315,8 @@ impl BrokerMachine {
             .map_err(|error| self.unusable(path, &error.to_string()))
     }
 
-    /// A reference shows nothing that the broker could not read.
+    /// Reads the files that config providers in `config` refer to. They are read as the broker's user, so a reference
+    /// can't reveal anything that the broker could not read.
     async fn read_referenced(&self, config: &Properties) -> Result<ReferencedFiles, Failure> {
         let locate = |path: PathBuf| Some((self.resolve_and_validate_path(path.to_str()?).ok()?, path));
         let paths: Vec<_> = list_files(config).into_iter().filter_map(locate).collect();
@@ -335,7 +340,7 @@ impl BrokerMachine {
         Some(&self.user)
     }
 
-    /// Tells a script the broker's user, and its process. The script forgets a process that has ended since.
+    /// Tells a script the broker's user and process. The script ignores the process if it has ended since.
     pub(crate) fn introduce_to(&self, script: ShellScript) -> ShellScript {
         let script = script.for_user(&self.user).with("pid", "");
         match &self.process {
@@ -359,7 +364,7 @@ impl BrokerMachine {
             .map_err(|why| self.unusable(path, &why.to_string()))
     }
 
-    /// Another file in Java's format that it reads.
+    /// Reads another properties file of the broker's.
     ///
     /// # Errors
     /// That file can't be read.
@@ -393,7 +398,7 @@ impl BrokerMachine {
         if is_shell_safe(&name, "._-@") { Ok(Some(name)) } else { Ok(None) }
     }
 
-    /// The absolute path for one in its file.
+    /// Resolves a path from the broker's file against its working directory.
     pub(crate) fn resolve(&self, path: &Path) -> PathBuf {
         Path::new(self.working_directory.as_deref().unwrap_or("/")).join(path)
     }
@@ -404,7 +409,7 @@ impl BrokerMachine {
             .next("correct that, or name another broker")
     }
 
-    /// The absolute path for one that the broker was given.
+    /// Resolves a path against the broker's working directory, and refuses it if it is not safe in a shell.
     fn resolve_and_validate_path(&self, path: &str) -> Result<String, Failure> {
         let absolute = match &self.working_directory {
             Some(directory) if !path.starts_with('/') => format!("{}/{path}", directory.trim_end_matches('/')),
@@ -425,8 +430,8 @@ impl BrokerMachine {
         Ok(output.bytes("file").unwrap_or_default().to_vec())
     }
 
-    /// The release in a folder, if it has one that a cluster can be migrated to, and whether it suits a user of the
-    /// controllers' own: only root can change it, and every user can run it.
+    /// Returns the release in a folder, if a cluster can be migrated to it. Also returns whether the controllers can
+    /// run it as a separate user, which needs that only root can change it, and that every user can run it.
     pub async fn find_release(&self, folder: &str) -> (Option<TargetRelease>, bool) {
         let listing = shell_command!(
             "release={}; list_installed; find_open_part \"$release/libs\" 0 | emit open-part; set_user unknown-user; \
@@ -438,8 +443,8 @@ impl BrokerMachine {
         (release.map(KafkaRelease::target), output.text("open-part").is_empty() && !output.has("private"))
     }
 
-    /// The certificates in one of the broker's stores, as PEM. Its keys stay where they are, unless that is a PEM file
-    /// too.
+    /// The certificates in one of the broker's stores, as PEM. Private keys never leave the machine, unless the store
+    /// is itself a PEM file.
     ///
     /// # Errors
     /// The store can't be read, or has no certificate.

@@ -28,7 +28,8 @@ mod with_rcgen {
         KeyPair, KeyUsagePurpose, date_time_ymd,
     };
 
-    /// Kafka's controllers may keep these certificates in a cluster that has no other TLS, and so no one who renews any.
+    /// So long, because Kafka's controllers may keep these certificates in a cluster that has no other TLS, where
+    /// nobody would renew them.
     const VALID_YEARS: i32 = 50;
 
     pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {

@@ -11,12 +11,13 @@ use metadata_core::id::NodeId;
 use super::addresses::{METRICS, QUORUM};
 use super::migration_file::{ControllerPort, MigrationFile};
 
-/// In a setting, this and a name stand for the controller's copy of that file in the folder of secrets.
+/// In a setting, `{secrets}/NAME` stands for the controller's copy of the file `NAME` in the folder of secrets.
 pub const SECRETS: &str = "{secrets}/";
 
 pub(super) const QUORUM_AUTHORITY: &str = "quorum-ca.pem";
 
-/// Follows the host in the name of a keystore for listeners at which brokers have another certificate than between each other.
+/// The suffix after the host in the name of an additional keystore. One is needed for listeners at which the brokers
+/// have a different certificate than at the inter-broker listener.
 pub(super) const FURTHER_KEYSTORE: &str = "-keystore";
 
 /// A controller's key and certificate for the other controllers.
@@ -40,42 +41,43 @@ impl MigrationFile {
         directory: &str,
     ) -> ControllerFile {
         let Self { controllers, brokers, .. } = self;
-        let own = &controllers.listener;
-        let at = |listener: &str| {
+        let own_listener = &controllers.listener;
+        let list_voters = |listener: &str| {
             let voters = controllers.members().map(|(id, _)| format!("{id}@{}", self.advertised_address(listener, id)));
             voters.collect::<Vec<_>>().join(",")
         };
         let is_translated = |listener: &&str| self.bound_address(listener, id) != self.advertised_address(listener, id);
-        let bound =
-            [own.as_str()].into_iter().chain(self.relays().map(|(name, _)| name.as_str()).filter(is_translated));
+        let bound = [own_listener.as_str()]
+            .into_iter()
+            .chain(self.relays().map(|(name, _)| name.as_str()).filter(is_translated));
         let bound: Vec<_> = bound.map(|name| format!("{name}://{}", self.bound_address(name, id))).collect();
         let protocols = brokers.listeners.iter().map(|(name, protocol)| format!(",{name}:{protocol}"));
 
-        let mut placed = Properties::new()
+        let mut properties = Properties::new()
             .with(keys::PROCESS_ROLES, "controller")
             .with(keys::NODE_ID, id)
             .with(keys::LOG_DIRS, controllers.data_dir(id))
             .with("zookeeper.connect", &self.zookeeper)
-            .with(keys::LISTENER_NAMES, own)
+            .with(keys::LISTENER_NAMES, own_listener)
             .with(keys::LISTENERS, bound.join(","))
-            .with(keys::VOTERS, at(own))
+            .with(keys::VOTERS, list_voters(own_listener))
             .with(keys::INTER_BROKER_LISTENER, &brokers.inter_broker_listener)
-            .with(PROTOCOL_MAP, format!("{own}:{}{}", controllers.protocol, protocols.collect::<String>()))
+            .with(PROTOCOL_MAP, format!("{own_listener}:{}{}", controllers.protocol, protocols.collect::<String>()))
             .with(keys::METRICS_LISTENER, self.bound_address(METRICS, id))
-            .with(keys::PEER_VOTERS, at(QUORUM));
+            .with(keys::PEER_VOTERS, list_voters(QUORUM));
         for (listener, _) in self.relays() {
-            placed.set(&keys::relay(listener), at(listener));
+            properties.set(&keys::relay(listener), list_voters(listener));
         }
         if is_translated(&QUORUM) {
-            placed.set(keys::PEER_LISTENER, self.bound_address(QUORUM, id));
+            properties.set(keys::PEER_LISTENER, self.bound_address(QUORUM, id));
         }
         if self.accept.mentions(Code::NamedUsersOnly) {
-            placed.set(keys::NAMED_USERS_ONLY, true);
+            properties.set(keys::NAMED_USERS_ONLY, true);
         }
 
         let quorum =
             [(keys::PEER_KEYSTORE, quorum_keystore(host)), (keys::PEER_TRUSTSTORE, QUORUM_AUTHORITY.to_owned())];
-        let mut file = ControllerFile { properties: placed, required_secret_files: BTreeSet::new() };
+        let mut file = ControllerFile { properties, required_secret_files: BTreeSet::new() };
         for (key, value) in
             quorum.into_iter().map(|(key, name)| (key, format!("{SECRETS}{name}"))).chain(self.settings())
         {
@@ -102,9 +104,9 @@ impl MigrationFile {
     pub fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
         let mut relays = Vec::new();
         if !self.brokers.migration_mode {
-            let between = &self.brokers.inter_broker_listener;
-            relays.push((between, self.controllers.port(ControllerPort::InterBroker)));
-            let for_clients = self.brokers.listeners.keys().filter(|name| *name != between);
+            let inter_broker = &self.brokers.inter_broker_listener;
+            relays.push((inter_broker, self.controllers.port(ControllerPort::InterBroker)));
+            let for_clients = self.brokers.listeners.keys().filter(|name| *name != inter_broker);
             relays.extend(for_clients.zip(self.controllers.port(ControllerPort::Clients)..));
         }
         relays.into_iter()

@@ -1,4 +1,4 @@
-//! Concludes from a broker's configuration what the controllers need. Pure.
+//! Derives the controllers' settings from a broker's configuration. Pure.
 
 mod own_listener;
 mod settings;
@@ -46,7 +46,8 @@ pub struct ControllerDraft<'a> {
     pub settings: DraftSettings,
     /// Files for the folder of secrets, by name.
     pub files: BTreeMap<String, Properties>,
-    /// Files there that get the certificates of these stores.
+    /// The truststores to write into the folder of secrets, by name, each with the broker's stores whose certificates
+    /// it gets.
     pub authorities: BTreeMap<String, Vec<CertificateStore>>,
     /// The listeners that the controllers stand in for.
     pub listeners: BTreeMap<String, SecurityProtocol>,
@@ -165,7 +166,7 @@ impl<'a> ControllerDraft<'a> {
     }
 
     fn add_listeners(&mut self) {
-        let between = self.inter_broker_listener();
+        let inter_broker = self.inter_broker_listener();
         let for_brokers: Vec<_> = self.broker_settings.listeners_for_controller().collect();
         let names: Vec<_> = self
             .broker
@@ -179,7 +180,8 @@ impl<'a> ControllerDraft<'a> {
             let protocol = self.protocol_of(&name);
             let why = if self.broker_settings.has_mtls_at(&name) {
                 "they authenticate with certificates, which a controller can't pass on".to_owned()
-            } else if self.broker_settings.is_on_loopback(&name) && !self.broker_settings.is_on_loopback(&between) {
+            } else if self.broker_settings.is_on_loopback(&name) && !self.broker_settings.is_on_loopback(&inter_broker)
+            {
                 "it is only for the broker's own machine".to_owned()
             } else if has_any_login && !self.broker_settings.has_login_at(&name) {
                 format!(
@@ -198,7 +200,7 @@ impl<'a> ControllerDraft<'a> {
             };
             self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
         }
-        if self.broker_settings.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
+        if self.broker_settings.has_mtls_at(&inter_broker) && self.broker.get(AUTHORIZER).is_some() {
             self.notes.push(
                 "the brokers will know each controller by its certificate: allow those users ClusterAction, Describe, DescribeConfigs and IdempotentWrite on the cluster"
                     .to_owned(),
@@ -218,14 +220,14 @@ impl<'a> ControllerDraft<'a> {
     }
 
     fn add_certificates(&mut self) {
-        let between = self.inter_broker_listener();
+        let inter_broker = self.inter_broker_listener();
         let mut with_tls: Vec<_> = self
             .listeners
             .iter()
             .filter(|(_, protocol)| protocol.tls)
             .map(|(name, protocol)| (name.clone(), protocol.sasl))
             .collect();
-        with_tls.sort_by_key(|(name, _)| *name != between);
+        with_tls.sort_by_key(|(name, _)| *name != inter_broker);
 
         let own_keystore = SettingTemplate::secret_file("{host}.pem");
         let brokers_authorities = SettingTemplate::secret_file("brokers-ca.pem");
@@ -246,7 +248,9 @@ impl<'a> ControllerDraft<'a> {
             }
             self.copy_for_listener(&TLS_POLICY, &name, &name);
 
-            // Its clients may trust another authority. One that vouches for them must not vouch for a broker.
+            // This listener has another keystore, perhaps from another CA, which the controllers must trust too. Its
+            // truststore is added only if there is no client authentication, because a CA that signs clients'
+            // certificates must not be able to vouch for a broker.
             if let Some(index @ 1..) = keystores.iter().position(|known| *known == keystore) {
                 let file = SettingTemplate::numbered_pem_file("{host}-keystore", index + 1);
                 self.set_store(&key_at(&name, ""), "keystore", &file);
@@ -258,7 +262,7 @@ impl<'a> ControllerDraft<'a> {
             }
 
             if auth != "none" {
-                // No more authorities than the broker has here may vouch for a client.
+                // The controllers trust exactly the CAs for clients that the broker trusts at this listener.
                 self.add_truststore(
                     &key_at(&name, ""),
                     &SettingTemplate::numbered_pem_file("clients-ca-", number),
@@ -272,7 +276,7 @@ impl<'a> ControllerDraft<'a> {
 
         // Unlike for other keys, an empty value differs from a missing one.
         if !keystores.is_empty()
-            && let Some(value) = self.broker.written().get_for_listener(&between, VERIFY_HOST)
+            && let Some(value) = self.broker.written().get_for_listener(&inter_broker, VERIFY_HOST)
         {
             self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
         }
@@ -304,7 +308,8 @@ impl<'a> ControllerDraft<'a> {
             .map(|module| LoginModule { class: module.class.clone(), options: module.options.clone() })
     }
 
-    /// The first part of the brokers' principals, and a login module with which a controller is one more of them.
+    /// The service name of the brokers' Kerberos principals, and a login module with which a controller logs in as that
+    /// service.
     fn keytab_login(&self, listener: &str) -> (String, SettingTemplate) {
         let options = self.login_module(listener, GSSAPI).map(|module| module.options).unwrap_or_default();
         let principal = options.get("principal").map_or("", String::as_str);
@@ -334,10 +339,11 @@ impl<'a> ControllerDraft<'a> {
         }
     }
 
-    /// The controllers log in as the brokers do, because that user has the rights of a controller already.
+    /// The controllers log in at the brokers as the brokers' own user, because that user already has the rights that a
+    /// controller needs.
     fn add_login_at_brokers(&mut self) {
-        let between = self.inter_broker_listener();
-        let protocol = self.protocol_of(&between);
+        let inter_broker = self.inter_broker_listener();
+        let protocol = self.protocol_of(&inter_broker);
         let key = |key: &str| format!("{}{key}", keys::CLIENT_PREFIX);
         if !protocol.sasl {
             return;
@@ -347,22 +353,22 @@ impl<'a> ControllerDraft<'a> {
         self.settings.set(&key("security.protocol"), protocol);
         self.settings.set(&key("sasl.mechanism"), mechanism);
         if mechanism == GSSAPI {
-            let (service, login) = self.keytab_login(&between);
+            let (service, login) = self.keytab_login(&inter_broker);
             self.settings.set(&key(KERBEROS_SERVICE), service);
             return self.settings.set_template(&key("sasl.jaas.config"), &login);
         }
 
         const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
         let token_url = self
-            .get_for_listener(&between, &format!("oauthbearer.{TOKEN_URL}"))
-            .or(self.get_for_listener(&between, TOKEN_URL));
+            .get_for_listener(&inter_broker, &format!("oauthbearer.{TOKEN_URL}"))
+            .or(self.get_for_listener(&inter_broker, TOKEN_URL));
         if mechanism == OAUTHBEARER
             && let Some(url) = token_url
         {
             self.settings.set(&key(TOKEN_URL), url);
         }
 
-        match self.login_module(&between, mechanism) {
+        match self.login_module(&inter_broker, mechanism) {
             Some(mut module) => {
                 // The passwords of all other users stay with the brokers.
                 module.options.retain(|name, _| !name.starts_with(jaas::USER_OPTION_PREFIX));
@@ -375,7 +381,8 @@ impl<'a> ControllerDraft<'a> {
         }
     }
 
-    /// The controllers can't run an authorizer or a principal builder, but must know of it, and hand it over with its settings.
+    /// Our controllers can't run a custom authorizer or principal builder. But they must know about it, and pass it on
+    /// with its settings to Kafka's controllers.
     fn add_plugins(&mut self) {
         let with_builder: Vec<_> = self
             .listeners
@@ -392,7 +399,7 @@ impl<'a> ControllerDraft<'a> {
         for name in self.listeners.clone().keys() {
             self.copy(&key_at(name, PRINCIPAL_BUILDER));
         }
-        // Nothing shows which of them are secret.
+        // We can't tell which of a plug-in's settings are secret, so all are treated as secrets.
         for key in self.broker.list_plugin_keys() {
             if let Some(value) = self.broker.get(key) {
                 self.settings.copy(key, value, true);
@@ -457,7 +464,8 @@ impl<'a> ControllerDraft<'a> {
     fn match_cluster_settings(&mut self, brokers: &[BrokerSettings], in_file: &ClusterSettings) {
         let revealed: Vec<_> = brokers.iter().map(|broker| broker.cluster.clone().revealed_by(in_file)).collect();
         let revealed: Vec<_> = revealed.iter().map(|settings| ((), settings)).collect();
-        // A fix may bring up further settings, as the authorizer does its super users.
+        // Two rounds are needed, because a fix may make further settings relevant: an authorizer brings up
+        // `super.users`.
         for _ in 0..2 {
             let ours = ClusterSettings::of_file(self.settings.public().iter().chain(self.settings.secret().iter()));
             let mut mismatches = compare(&revealed, &ours);

@@ -24,7 +24,7 @@ use crate::file_names::FILE_NAME;
 /// The lines with secrets that every controller gets.
 pub(super) const SECRET_LINES: &str = "controllers.properties";
 
-/// No controller gets it, so that none can certify another.
+/// The private key of the quorum's CA. No controller gets it, so that none can issue a certificate for another.
 const QUORUM_AUTHORITY_KEY: &str = "quorum-ca.key";
 
 /// The first controller's file with the paths of this machine, for verbs that check the cluster in its place.
@@ -44,7 +44,7 @@ impl MigrationFolder {
     pub fn open_current() -> Result<Self, Failure> {
         let path = std::env::current_dir()
             .map_err(|error| Failure::failed("the working directory can't be used").because(&error))?;
-        // The file has a command that is run, often as root.
+        // `zk2kraft.toml` contains a command that we run, often as root, so no other user may control it.
         let sudo_user = std::env::var("SUDO_UID").ok().and_then(|id| id.parse().ok());
         let trusted: Vec<_> = [0, geteuid().as_raw()].into_iter().chain(sudo_user).collect();
         for name in [FILE_NAME, "secrets"] {
@@ -71,6 +71,7 @@ impl MigrationFolder {
         crate::machine::begin_record(&self.path);
     }
 
+    /// The path of a file in the folder of secrets.
     pub(super) fn secret(&self, name: &str) -> PathBuf {
         self.path.join("secrets").join(name)
     }
@@ -140,7 +141,8 @@ impl MigrationFolder {
         Ok(Properties::read(&self.secret(SECRET_LINES))?)
     }
 
-    /// Adds lines with secrets. Those with other keys stay, because the operator may have written them.
+    /// Adds or replaces lines with secrets. Existing lines with other keys stay, because the operator may have written
+    /// them.
     pub fn add_secret_lines(&self, more: &Properties) -> Result<(), Failure> {
         let all = more.iter().fold(self.read_secret_lines()?, |all, (key, value)| all.with(key, value));
         self.write_secret(SECRET_LINES, &all.text())
@@ -208,8 +210,8 @@ impl MigrationFolder {
         Ok(missing)
     }
 
-    /// Joins a controller's key with the certificate that the operator's authority has issued, or else writes the
-    /// request for that. An operator who has both already may supply the joined file.
+    /// Joins a controller's key with the certificate that the operator's CA has issued, or writes a signing request if
+    /// there is no certificate yet. An operator who has both already may supply the joined file instead.
     fn assemble_keystore(&self, stem: &str, host: &str, names: &BTreeSet<String>) -> Result<(), Failure> {
         let keystore = format!("{stem}.pem");
         let certificate = read_if_present(&self.secret(&format!("{stem}.crt")))?;
@@ -229,8 +231,8 @@ impl MigrationFolder {
         }
     }
 
-    /// Writes the file with which verbs on this machine act as the first controller would, and returns its path. It has
-    /// no login at the brokers while a file for that is `missing`.
+    /// Writes the configuration with which commands on this machine act as the first controller would, and returns its
+    /// path. The settings for logging in at the brokers are left out while a file that they need is `missing`.
     pub fn write_local_file(
         &self,
         file: &MigrationFile,
@@ -269,9 +271,10 @@ impl MigrationFolder {
         member: (NodeId, &str),
     ) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
         let directory = &file.controllers.directory;
-        let own = file.controller_file(member, &self.read_secret_lines()?, directory);
-        let mut files = BTreeMap::from([(file.controllers.own_file(member.0), own.properties.text().into_bytes())]);
-        for name in &own.required_secret_files {
+        let controller_file = file.controller_file(member, &self.read_secret_lines()?, directory);
+        let mut files =
+            BTreeMap::from([(file.controllers.own_file(member.0), controller_file.properties.text().into_bytes())]);
+        for name in &controller_file.required_secret_files {
             let path = self.secret(name);
             files.insert(format!("{directory}/{name}"), fs::read(&path).map_err(|error| unreadable(&path, &error))?);
         }
@@ -294,8 +297,8 @@ impl MigrationFolder {
         write_private(&self.path.join(name), text).map_err(Failure::unwritten(&self.path.join(name)))
     }
 
-    /// The same in a folder below it, which only the operator can enter. A part of `name` may come from another machine, so
-    /// it must not lead out of the folder.
+    /// Writes or replaces a file in a subfolder, which only the operator can enter. A part of `name` may come from
+    /// another machine, so a path that leads out of the folder is refused.
     pub fn write_nested(&self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
         if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
             return Err(Failure::failed(format!("{name} would be outside your folder, so it was not written"))
@@ -326,13 +329,13 @@ impl MigrationFolder {
         }
     }
 
-    /// Removes such a file if it is there, and its folder if that is empty then.
+    /// Removes a file that [`Self::write_nested`] has written, if it is there, and its folder if that is then empty.
     pub(crate) fn remove_nested(&self, name: &str) {
         let path = self.path.join(name);
         _ = fs::remove_file(&path).map(|()| path.parent().map(fs::remove_dir));
     }
 
-    /// Keeps the lines of the controllers' audit logs that are not kept yet.
+    /// Appends those lines of a controller's audit log that this folder's copy does not have yet.
     pub fn append_audit_log(&self, lines: &[u8]) -> Result<(), Failure> {
         const NAME: &str = "audit.jsonl";
         let kept = read_if_present(&self.path.join(NAME))?.unwrap_or_default();
@@ -346,12 +349,13 @@ impl MigrationFolder {
 
 /// Replaces each line of TOML that sets this key, and keeps the operator's comments.
 pub(super) fn replace_line(text: &str, key: &str, replace: impl Fn(&str) -> String) -> String {
-    let sets_it = |line: &str| line.split_once('=').is_some_and(|(name, _)| name.trim().trim_matches('"') == key);
-    text.split_inclusive('\n').map(|line| if sets_it(line) { replace(line) } else { line.to_owned() }).collect()
+    let sets_key = |line: &str| line.split_once('=').is_some_and(|(name, _)| name.trim().trim_matches('"') == key);
+    text.split_inclusive('\n').map(|line| if sets_key(line) { replace(line) } else { line.to_owned() }).collect()
 }
 
 fn is_controlled_by_others(owner: u32, mode: u32, trusted: &[u32]) -> bool {
-    !trusted.contains(&owner) || mode & 0o002 != 0
+    let is_world_writable = mode & 0o002 != 0;
+    !trusted.contains(&owner) || is_world_writable
 }
 
 /// The name without `.pem`, if it is that of a keystore of `host` whose certificate comes from the operator's

@@ -22,7 +22,8 @@ pub(super) const DIRECTORY: &str = "/etc/kafka-controller";
 /// The default place of zk2kraft on the controllers' machines.
 const INSTALLED_PROGRAM: &str = "/usr/local/libexec/zk2kraft";
 
-/// The default place of each broker's new files. They stay, so it is not named after us.
+/// The default folder for each broker's new files. It is not named after zk2kraft, because the files stay after the
+/// migration.
 pub const BROKER_DIRECTORY: &str = "/etc/kafka-broker-{id}";
 
 /// The content of `zk2kraft.toml`.
@@ -48,7 +49,7 @@ pub struct MigrationFile {
     /// The table `[commands]`.
     #[serde(default)]
     pub commands: CommandsSection,
-    /// If the brokers are its pods. Then the controllers get pods too.
+    /// The table `[statefulset]`, if the brokers run in pods. The controllers then get pods too.
     pub statefulset: Option<StatefulSetSection>,
     /// More lines for each controller's file.
     #[serde(default)]
@@ -65,7 +66,7 @@ pub struct ControllersSection {
     pub first_id: u16,
     /// The lowest of their ports; [`ControllerPort`] has the order.
     pub first_port: u16,
-    /// The host that they bind, if not their own.
+    /// The host that they bind, if it differs from their name in `hosts`.
     pub listen_host: Option<String>,
     /// The exceptions to their hosts and ports, by the name of the listener.
     #[serde(default)]
@@ -93,7 +94,7 @@ pub struct ControllersSection {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StatefulSetSection {
-    /// That of `kubectl`; empty for the current one.
+    /// The context of `kubectl`; empty for the current one.
     pub(crate) context: String,
     pub(crate) namespace: String,
     pub(crate) name: String,
@@ -101,7 +102,7 @@ pub struct StatefulSetSection {
     pub(crate) container: String,
     /// The image that brokers and controllers will run.
     pub image: String,
-    /// The size and the class of each controller's volume.
+    /// The size of each controller's volume.
     pub storage: String,
     pub(crate) storage_class: Option<String>,
     /// A command that prints the operator's manifests.
@@ -118,9 +119,9 @@ pub struct StatefulSetSection {
 pub struct CommandsSection {
     /// Stops a broker.
     pub stop_broker: Option<String>,
-    /// With the new release.
+    /// Starts a broker with the new release.
     pub start_broker: Option<String>,
-    /// With the release that it had before.
+    /// Starts a broker with the release that it had before.
     pub start_old_broker: Option<String>,
     /// Starts one of our controllers.
     pub start_controller: Option<String>,
@@ -156,9 +157,10 @@ impl CommandsSection {
 pub struct BrokersSection {
     /// The path of each broker's file, in which `{id}` stands for its id.
     pub config: String,
-    /// The name of their systemd service, likewise.
+    /// The name of their systemd service, which may contain `{id}` too.
     pub service: Option<String>,
-    /// The user as which they run. A process of any other is not a broker. Without it, the user as which `reach` runs commands.
+    /// The user as which they run. A process of any other user does not count as a broker. The default is the user as
+    /// which `reach` runs commands.
     pub user: Option<String>,
     /// The exceptions to `user`, by id.
     #[serde(default)]
@@ -171,12 +173,12 @@ pub struct BrokersSection {
     pub services: BTreeMap<i32, String>,
     /// The folder for each one's new files, with `{id}` in it.
     pub directory: String,
-    /// The folder of the Java for the new release on all machines. Without it each machine's is looked for.
+    /// The folder of the Java for the new release, on all machines. Without it, a Java is searched for on each machine.
     pub java: Option<String>,
     /// Options for Java that they get with the new release.
     #[serde(default)]
     pub add_options: Vec<String>,
-    /// The beginnings of options that they lose with it.
+    /// The prefixes of the Java options that they lose with the new release.
     #[serde(default)]
     pub drop_options: Vec<String>,
     /// Each one's machine, by id. No other machine is ever reached for a broker.
@@ -194,7 +196,7 @@ pub struct BrokersSection {
     pub listeners: BTreeMap<String, String>,
 }
 
-/// What a controller listens for. The order is that of its ports.
+/// A controller's ports, in the order in which they count up from `first_port`.
 #[derive(Debug, Clone, Copy)]
 pub enum ControllerPort {
     /// For the other controllers.
@@ -205,7 +207,7 @@ pub enum ControllerPort {
     InterBroker,
     /// The controllers' own listener, for brokers in KRaft mode.
     Own,
-    /// The first of those for clients.
+    /// The first of the ports for clients, one for each of their listeners.
     Clients,
 }
 
@@ -235,7 +237,8 @@ impl BrokersSection {
         format!("{}/{}", self.directory_of(id), launch::CONFIG_FILE)
     }
 
-    /// Files in `directory` are replaced and deleted, so it must be neither shared nor the operator's.
+    /// Validates the settings for the brokers' new launch. Files in `directory` are replaced and deleted, so it must
+    /// not be shared between brokers, nor contain the operator's file.
     fn validate_launch(&self, commands: &CommandsSection) -> Result<(), ConfigError> {
         let is_taken = |id: &i32| self.config_of(NodeId(*id)).starts_with(&(self.directory_of(NodeId(*id)) + "/"));
         if !self.directory.ends_with("{id}") || self.hosts.keys().any(is_taken) {
@@ -328,8 +331,7 @@ impl ControllersSection {
     }
 }
 
-/// What `{id}`, `{config}`, `{release}`,  `{program}` and `{user}` stand for in a command or a
-/// service.
+/// The values of `{id}`, `{config}`, `{release}`, `{program}` and `{user}` in a command or a service.
 pub(crate) struct CommandPlaceholders<'a> {
     pub(crate) file: &'a MigrationFile,
     pub(crate) id: NodeId,
@@ -338,7 +340,7 @@ pub(crate) struct CommandPlaceholders<'a> {
 }
 
 impl CommandPlaceholders<'_> {
-    /// Every value is plain, so none is quoted.
+    /// Replaces the placeholders in `text`. No value is quoted, because all have been validated as safe for a shell.
     pub(crate) fn substitute(&self, text: &str) -> String {
         let Self { file: MigrationFile { controllers, brokers, .. }, id, config } = self;
         let values = [
@@ -481,7 +483,8 @@ impl MigrationFile {
         }
     }
 
-    /// The release that the controllers' file names. They refuse an invalid value.
+    /// The target release in `[settings]`. It needs no validation here, because the controllers refuse an invalid
+    /// value.
     pub(crate) fn target_release(&self) -> TargetRelease {
         let named = self.settings().find(|(key, _)| *key == keys::TARGET_RELEASE);
         named.and_then(|(_, value)| value.parse().ok()).unwrap_or_default()
@@ -523,7 +526,8 @@ impl MigrationFile {
     /// The file, with comments.
     pub fn text(&self) -> String {
         let Self { controllers, brokers, .. } = self;
-        // Unlike `Value`, JSON keeps every text on one line, and TOML reads it alike.
+        // Strings are written as JSON, which is valid TOML too, because `toml::Value` may spread one over several
+        // lines.
         let quoted = |text: &str| serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f");
         let hosts: Vec<_> = controllers.hosts.iter().map(|host| quoted(host)).collect();
         let listeners: Vec<_> = brokers

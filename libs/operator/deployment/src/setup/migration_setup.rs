@@ -24,7 +24,7 @@ pub struct MigrationSetup {
 }
 
 impl MigrationFile {
-    /// The way to ZooKeeper and to the brokers, if they are in pods.
+    /// A tunnel to ZooKeeper and the brokers through the brokers' pods; `None` if the brokers run on machines.
     pub fn open_tunnel(&self) -> Result<Option<ContainerTunnel>, Failure> {
         let pods = self.brokers.hosts.values().map(|pod| RemoteMachine::new(&self.reach, pod));
         self.statefulset.as_ref().map(|_| pods.collect::<Result<Vec<_>, _>>().map(ContainerTunnel::through)).transpose()
@@ -32,7 +32,8 @@ impl MigrationFile {
 }
 
 impl MigrationSetup {
-    /// That of the working directory; `None` if it has no `zk2kraft.toml`. Keys and certificates that are due are made.
+    /// Loads the setup in the working directory, and creates any keys and certificates that are missing. `None` if
+    /// there is no `zk2kraft.toml`.
     ///
     /// # Errors
     /// The file or a secret can't be read or used.
@@ -69,7 +70,8 @@ impl MigrationSetup {
         self.folder.collect_files_for(&self.file, self.member(id))
     }
 
-    /// Only their paths.
+    /// The paths of all of our files on a controller's machine: its secrets, its configuration, and the copies for
+    /// recovery.
     pub fn paths_for(&self, id: NodeId) -> Vec<String> {
         let directory = &self.file.controllers.directory;
         let needs = self.file.controller_file(self.member(id), &Properties::new(), directory).required_secret_files;
@@ -81,7 +83,7 @@ impl MigrationSetup {
             .collect()
     }
 
-    /// What a controller's machine keeps beside those, so that this folder can be rebuilt.
+    /// The copies that a controller's machine keeps so that this folder can be rebuilt, each by its path there.
     ///
     /// # Errors
     /// A file can't be read.
@@ -95,7 +97,7 @@ impl MigrationSetup {
     /// [`Self::derive_kafka_file`] with the paths of the controller's machine.
     ///
     /// # Errors
-    /// As that.
+    /// As [`Self::derive_kafka_file`].
     pub fn derive_remote_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
         let here = self.folder.secret("").display().to_string();
         let there = format!("{}/", self.file.controllers.directory);
@@ -103,7 +105,8 @@ impl MigrationSetup {
         Ok(file.iter().fold(file.clone(), |file, (key, value)| file.with(key, value.replace(&here, &there))))
     }
 
-    /// The file of Kafka's controller in the place of this one, with the paths of this machine.
+    /// The configuration of the Kafka controller that will replace controller `id`, with the paths of the operator's
+    /// machine.
     ///
     /// # Errors
     /// A setting or a secret can't be used.
@@ -111,7 +114,7 @@ impl MigrationSetup {
         Ok(self.derive_successor(id)?.properties().clone())
     }
 
-    /// The same with the lines that only the conversion of brokers' files reads.
+    /// [`Self::derive_kafka_file`] with the additional lines that are only needed to convert the brokers' files.
     ///
     /// # Errors
     /// As [`Self::derive_kafka_file`].

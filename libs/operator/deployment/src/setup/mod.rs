@@ -1,8 +1,9 @@
 //! `zk2kraft.toml` and the folder of secrets beside it: all that the operator has to know of a migration
 //! (`docs/reference/cli/init.md`).
 //!
-//! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
-//! - `broker_machine` reads how a broker is configured, and `draft` derives the controllers' settings. `certificates` creates their TLS certificates;
+//! - `migration_file` is that file, and `controller_file` derives each controller's configuration from it;
+//! - `broker_machine` reads how a broker is configured, and `draft` derives the controllers' settings from that;
+//! - `certificates` creates the controllers' TLS certificates;
 //! - `folder` keeps all this on disk, and `migration_setup` has the [`MigrationSetup`] that other verbs work with;
 //! - `recovery` rebuilds a lost folder from the controllers' machines.
 

@@ -1,6 +1,6 @@
-//! Rebuilds the operator's folder from the controllers' machines. Each has its own keys, a copy of `zk2kraft.toml`, and
-//! the lines with secrets. Only the key of the quorum's authority is on none, and that is not needed for machines that
-//! already have a certificate.
+//! Rebuilds the operator's folder from the controllers' machines. Each machine has its own keys, a copy of
+//! `zk2kraft.toml`, and the lines with secrets. Only the private key of the quorum's CA is on none of them, but it is
+//! not needed for machines that already have a certificate.
 
 use std::collections::BTreeMap;
 
@@ -25,11 +25,11 @@ pub struct SavedSetup {
     text: String,
     /// The copy of `zk2kraft.toml`.
     pub file: MigrationFile,
-    /// Whether it had `statefulset.source`, which is a comment now.
+    /// Whether the copy had `statefulset.source`, which has been commented out.
     pub has_lost_source: bool,
 }
 
-/// The files for the folder of secrets, by name. It has no `Debug` for that reason.
+/// The files for the folder of secrets, by name. It has no `Debug`, because they are secret.
 pub struct SavedSecrets {
     files: BTreeMap<String, Vec<u8>>,
     /// Why some machines could not be read.
@@ -44,11 +44,12 @@ fn list_local_paths(value: &str) -> impl Iterator<Item = &str> {
 }
 
 impl SavedSetup {
-    /// Looks on these machines; `None` if none that answers has a copy for this cluster. The result has this `reach`,
-    /// and no `statefulset.source`, because those commands run on the operator's machine.
+    /// Looks for a copy of `zk2kraft.toml` on these machines; `None` if no machine that answers has one for this
+    /// cluster. The copy's `reach` is replaced by the given one, and its `statefulset.source` is commented out, because
+    /// those commands would run on the operator's machine.
     ///
     /// # Errors
-    /// No majority of the machines has the same copy, or that can't be used.
+    /// No majority of the machines has the same copy, or the copy can't be used.
     pub async fn find(reach: &str, hosts: &[String], cluster: &str) -> Result<Option<Self>, Failure> {
         let script =
             ShellScript::new(include_str!("recovery.sh")).then(shell_command!("find_setup {} {}", DIRECTORY, cluster));
@@ -65,8 +66,8 @@ impl SavedSetup {
         let unusable = |why: &str| {
             Failure::blocked("zk2kraft is installed for this cluster, and its folder can't be rebuilt").why(why)
         };
-        let is_common = |copy: &&String| 2 * copies.iter().filter(|other| other == copy).count() > hosts.len();
-        let copy = copies.iter().find(is_common).ok_or_else(|| {
+        let has_majority = |copy: &&String| 2 * copies.iter().filter(|other| other == copy).count() > hosts.len();
+        let copy = copies.iter().find(has_majority).ok_or_else(|| {
             unusable("no majority of the machines in --controllers has answered with the same copy")
                 .next("name the same machines as at first, and start those that are down")
                 .next(format!("if that migration has ended, delete zk2kraft-ID.toml in {DIRECTORY} there"))
@@ -111,15 +112,15 @@ impl SavedSetup {
         }
         let mut files = BTreeMap::new();
         for (name, copies) in secrets {
-            // One machine may have been given the files of another folder.
+            // The most common copy wins, because one machine may have been given the files of another folder.
             let commonest = copies.iter().max_by_key(|copy| copies.iter().filter(|other| other == copy).count());
             files.extend(commonest.map(|bytes| (name, bytes.clone())));
         }
         Ok(SavedSecrets { files, failures })
     }
 
-    /// The lines that would run a command, or open a file of this machine. They come from other machines, so the operator
-    /// has to see them first.
+    /// The settings that would run a command, or open a file on this machine. They come from other machines, so the
+    /// operator has to review them first.
     pub fn list_orders(&self, secrets: &SavedSecrets) -> Vec<String> {
         let mut orders =
             Vec::from_iter(self.file.commands.list().map(|(key, command)| format!("commands.{key} = {command}")));
@@ -130,7 +131,7 @@ impl SavedSetup {
         }
         orders.extend(self.file.brokers.add_options.iter().map(|option| format!("brokers.add_options has {option}")));
         for (key, value) in lines.iter() {
-            // A password may look like a path, so this one is not shown.
+            // The value is not shown, because it may be a password that only looks like a path.
             let may_name_file = !is_secret(key) || key.ends_with("sasl.jaas.config") || value.contains("${");
             if may_name_file && list_local_paths(value).next().is_some() {
                 orders.push(format!("{key} in secrets/{SECRET_LINES} seems to name a file"));

@@ -1,4 +1,4 @@
-//! The stop, the change of the volumes, and the comparison afterwards.
+//! Stops the brokers, converts their volumes, and afterwards compares the cluster with what it was before.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,14 +27,15 @@ use super::{ComposeProject, ConversionRequest, FOLDER, WORK_FOLDER};
 pub(super) const ZOOKEEPER_FILE: &str = "logins.properties";
 const SAVED_FILE: &str = "conversion.json";
 
-/// How long the nodes may take to start; and from then until their partitions have leaders.
+/// How long the nodes may take to start.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
+/// How long the partitions may take to get leaders, once the nodes answer.
 const LEADERS_WITHIN: Duration = Duration::from_secs(30);
 /// How long a broker that was killed may stay in ZooKeeper.
 const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A broker's listener for the other brokers.
+/// The address of a broker's inter-broker listener.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct BrokerAddress {
     pub(super) host: String,
@@ -42,20 +43,23 @@ pub(super) struct BrokerAddress {
     pub(super) protocol: String,
 }
 
-/// All that can't be read again once the brokers are stopped. It is on disk from just before that.
+/// Everything that the conversion needs, and that can't be read again once the brokers are stopped. It is saved to disk
+/// just before the stop.
 #[derive(Default, Serialize, Deserialize)]
 pub struct SavedConversion {
     /// How compose is called.
     pub project: ComposeProject,
     services: Vec<String>,
     client_config: Option<PathBuf>,
-    /// The flags of `docker compose run`, and those of `export` there.
+    /// The flags of `docker compose run` for the container that converts the volumes.
     container: Vec<String>,
+    /// The flags of `zk2kraft export` in that container.
     pub(super) export: Vec<String>,
     pub(super) addresses: BTreeMap<i32, BrokerAddress>,
     pub(super) override_text: String,
     /// The command that raises the features.
     pub(super) upgrade: String,
+    /// The cluster as it was before the stop; `None` until the conversion is saved.
     before: Option<ClusterInventory>,
 }
 
@@ -92,7 +96,8 @@ impl SavedConversion {
         })
     }
 
-    /// Names a log directory, which is at the path `rest` in this volume.
+    /// Adds a log directory of broker `id` to the export, and mounts its `volume`. `rest` is the directory's path
+    /// within the volume.
     pub(super) fn add_log_dir(&mut self, id: NodeId, volume: &str, rest: &str) {
         let place = format!("/volumes/{}", self.container.len());
         self.container.push(format!("--volume={volume}:{place}"));
@@ -111,8 +116,8 @@ impl SavedConversion {
         })
     }
 
-    /// A conversion that has stopped the brokers, and has not ended.
-    /// Brokers that run again may have changed, so they are read anew.
+    /// The saved conversion, if it was interrupted after it had stopped the brokers. `None` if the brokers are running
+    /// again, because they may have changed, and must be read anew.
     ///
     /// # Errors
     /// Docker can't be asked.
@@ -233,7 +238,9 @@ impl SavedConversion {
     /// # Errors
     /// Kafka has started in KRaft mode, or a volume can't be written.
     pub async fn undo(self) -> Result<(), Failure> {
-        // Without that file a start finds volumes that the old release refuses. With it, it could find some without their metadata.
+        // The override file is removed first. If the undo is then interrupted, compose starts the old release, which
+        // just refuses converted volumes. With the file, it could start the new release on volumes that have lost their
+        // metadata log.
         let text = fs::read(self.project.override_file()).ok();
         withdraw_override(&self.project).await?;
         if let Err(failure) = self.run_export(&["--undo"]).await {
@@ -263,7 +270,7 @@ impl SavedConversion {
         let mut deadline = Instant::now() + STARTED_WITHIN;
         on_progress("comparing the cluster with what it was before the stop; the nodes get three minutes to start");
         loop {
-            let failure = match self.take_inventory().await.map(|now| before.list_differences(&now)) {
+            let failure = match self.take_inventory().await.map(|current| before.list_differences(&current)) {
                 Ok(differences) if differences.is_empty() => break,
                 Ok(differences) => Failure::divergent("the cluster is not as it was").whys(differences).next(format!(
                     "keep ZooKeeper's volumes. Settings are in the folder {FOLDER}: correct them, and restart the nodes"

@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use super::ComposeProject;
 
-/// Ctrl-C does not reach it.
+/// Runs `docker`, and returns its output even if it has failed. It runs under `setsid`, so that Ctrl-C does not reach
+/// it.
 pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure> {
     let purpose = format!("run `docker {}`", arguments.first().unwrap_or(&""));
     let record = RecordedCommand::begin("Docker", &purpose, &format!("docker {}", arguments.join(" ")));
@@ -19,7 +20,7 @@ pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure
     output.map_err(|error| Failure::failed("docker can't be run").because(&error))
 }
 
-/// Returns its output.
+/// Runs `docker`, and returns its trimmed standard output. Fails unless it exits successfully.
 pub(super) async fn run_docker(arguments: &[&str]) -> Result<String, Failure> {
     match attempt_docker(arguments).await? {
         output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
@@ -52,14 +53,15 @@ fn list_anonymous_volumes(inspected: &Value, declared: &[String]) -> BTreeMap<St
 pub(super) struct ServiceContainer {
     pub(super) id: String,
     pub(super) definition: ContainerDefinition,
-    /// Whether it has the host's network, where the names of services mean nothing.
+    /// Whether the container uses the host's network, where the names of services don't resolve.
     pub(super) is_on_host: bool,
     /// Docker's name for each anonymous volume, by the path at which it is mounted.
     pub(super) anonymous_volumes: BTreeMap<String, String>,
 }
 
 impl ServiceContainer {
-    /// `declared` is the service in `docker compose config`. An anonymous volume is not in there with a source.
+    /// Inspects the service's one running container. `declared` is the service's entry in `docker compose config`,
+    /// where an anonymous volume has no source.
     pub(super) async fn read(project: &ComposeProject, service: &str, declared: &Value) -> Result<Self, Failure> {
         let id = project.run(&["ps", "--quiet", service]).await?;
         if id.lines().count() != 1 {
@@ -80,9 +82,9 @@ impl ServiceContainer {
         let anonymous_volumes = list_anonymous_volumes(&inspected, &lasting_mounts);
         lasting_mounts.extend(anonymous_volumes.keys().cloned());
 
-        let test =
+        let health_check =
             Vec::from_iter(declared["healthcheck"]["test"].as_array().into_iter().flatten().filter_map(Value::as_str));
-        let programs = match test.as_slice() {
+        let programs = match health_check.as_slice() {
             ["CMD-SHELL", script] => list_called_programs(&["sh", "-c", script]),
             words => list_called_programs(words.get(1..).unwrap_or_default()),
         };
@@ -100,18 +102,19 @@ impl ServiceContainer {
         Ok(Self { id, definition, is_on_host: declared["network_mode"] == "host", anonymous_volumes })
     }
 
-    /// The ports on the host that Docker has chosen, and will choose anew for the next container.
-    pub(super) async fn list_passing_ports(&self) -> Result<BTreeSet<String>, Failure> {
+    /// The host ports that Docker has chosen by itself, and will choose anew for the next container.
+    pub(super) async fn list_random_ports(&self) -> Result<BTreeSet<String>, Failure> {
         let inspected = read_json(&["inspect", "--format={{json .}}", &self.id]).await?;
-        let collect = |bindings: &Value| {
+        let host_ports = |bindings: &Value| {
             let all =
                 bindings.as_object().into_iter().flat_map(|ports| ports.values()).filter_map(Value::as_array).flatten();
             BTreeSet::from_iter(all.filter_map(|binding| binding["HostPort"].as_str()).map(str::to_owned))
         };
-        Ok(&collect(&inspected["NetworkSettings"]["Ports"]) - &collect(&inspected["HostConfig"]["PortBindings"]))
+        Ok(&host_ports(&inspected["NetworkSettings"]["Ports"]) - &host_ports(&inspected["HostConfig"]["PortBindings"]))
     }
 
-    /// The name or the folder of the volume that has a path, and the rest of that path.
+    /// Finds the innermost mount that contains `path`. Returns the volume's name, or the host's folder for a bind
+    /// mount, and the path within it.
     pub(super) async fn locate(&self, path: &std::path::Path) -> Result<(String, String), Failure> {
         let mounts = read_json(&["inspect", "--format={{json .Mounts}}", &self.id]).await?;
         let split = |mount: &Value| {
@@ -128,7 +131,7 @@ impl ServiceContainer {
 pub(super) struct SmokeTestContainer(String);
 
 impl SmokeTestContainer {
-    /// It can read the volumes of the container `beside`.
+    /// Starts the container, with read-only access to the volumes of the container `beside`.
     pub(super) async fn start(image: &str, beside: &str, user: &str) -> Result<Self, Failure> {
         let volumes = format!("--volumes-from={beside}:ro");
         run_docker(&[

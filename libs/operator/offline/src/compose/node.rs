@@ -1,4 +1,5 @@
-//! The settings of a node with both roles, beyond what `export` proposes. Pure.
+//! Derives the settings of a combined node (broker and controller), beyond what `export` proposes. Nothing here does
+//! IO.
 
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys::LISTENER_NAMES;
@@ -15,37 +16,41 @@ pub(super) struct QuorumLogin {
     pub(super) password: String,
 }
 
-/// The controllers' listener has TLS if the one between brokers has, and a login if any listener has one, or there is an authorizer.
+/// Derives a combined node's settings from its broker's. The controller listener gets TLS if the inter-broker listener
+/// has TLS. It gets SASL if any listener has a login, or if there is an authorizer.
 pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVoters, login: &QuorumLogin) -> Properties {
     let settings = BrokerSettings::of(broker.all());
-    let own = broker.controllers_listener();
-    let between = settings.inter_broker_listener();
+    let controller_listener = broker.controllers_listener();
+    let inter_broker_listener = settings.inter_broker_listener();
     let protocol = SecurityProtocol {
-        tls: settings.protocol_of(&between).is_some_and(|protocol| protocol.tls),
+        tls: settings.protocol_of(&inter_broker_listener).is_some_and(|protocol| protocol.tls),
         sasl: broker.needs_login(),
     };
 
-    // Without any setting of the broker this has Kafka's default, and an entry for the controllers that is replaced here.
+    // If the broker has no protocol map, Kafka's default is needed. Converting an empty configuration gives that
+    // default, followed by an entry for the controllers, which is cut off below.
     let unsecured = BrokerConfig::from(Properties::new()).as_combined_node(id, voters);
-    let known = broker
+    let broker_map = broker
         .get(PROTOCOL_MAP)
         .or(unsecured.get(PROTOCOL_MAP).and_then(|map| Some(map.rsplit_once(',')?.0)))
         .unwrap_or_default();
-    let others = known.split(',').filter(|entry| !entry.trim().starts_with(&format!("{own}:")));
-    let map = format!("{},{own}:{protocol}", Vec::from_iter(others).join(","));
+    let other_entries =
+        broker_map.split(',').filter(|entry| !entry.trim().starts_with(&format!("{controller_listener}:")));
+    let map = format!("{},{controller_listener}:{protocol}", Vec::from_iter(other_entries).join(","));
     let mut node = broker.clone().with_settings(&[(PROTOCOL_MAP.to_owned(), map)].into()).as_combined_node(id, voters);
 
     if protocol.tls {
-        let prefix = key_at(&between, "ssl.");
+        let prefix = key_at(&inter_broker_listener, "ssl.");
         for (key, value) in broker.written().iter() {
             if let Some(rest) = key.strip_prefix(&prefix) {
-                node.set(&key_at(own, &format!("ssl.{rest}")), value);
+                node.set(&key_at(controller_listener, &format!("ssl.{rest}")), value);
             }
         }
     }
-    // Beside SASL only the listener's own key asks for certificates (KIP-684).
-    if let Some((auth, _)) = settings.mtls_settings(&between) {
-        node.set(&key_at(own, CLIENT_AUTH), auth);
+    // With SASL, only the listener's own `ssl.client.auth` makes it ask for certificates, not the general one
+    // (KIP-684).
+    if let Some((auth, _)) = settings.mtls_settings(&inter_broker_listener) {
+        node.set(&key_at(controller_listener, CLIENT_AUTH), auth);
     }
 
     if protocol.sasl {
@@ -53,9 +58,9 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
         let options =
             [("username", user), ("password", password), (&format!("{}{user}", jaas::USER_OPTION_PREFIX), password)];
         node.set("sasl.mechanism.controller.protocol", "PLAIN");
-        node.set(&key_at(own, "sasl.enabled.mechanisms"), "PLAIN");
+        node.set(&key_at(controller_listener, "sasl.enabled.mechanisms"), "PLAIN");
         node.set(
-            &key_at(own, "plain.sasl.jaas.config"),
+            &key_at(controller_listener, "plain.sasl.jaas.config"),
             LoginModule::new(jaas::PLAIN_MODULE, options.map(|(key, value)| (key, value.as_str()))).text(),
         );
         if broker.get("authorizer.class.name").is_some() {
@@ -76,10 +81,11 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
 pub(super) fn derive_admin_settings(node: &Properties) -> Result<Properties, ConfigError> {
     let (protocol, mut client) = client_settings_among_controllers(node)?;
     if protocol.tls {
-        // Those are only the settings that our own client knows. Kafka's also needs the passwords of the stores, which may be references.
-        let own = key_at(node.get(LISTENER_NAMES).unwrap_or_default(), "");
+        // So far `client` has only the settings that our own client knows. Kafka's also needs the passwords of the key
+        // stores, which may be references to config providers.
+        let listener_prefix = key_at(node.get(LISTENER_NAMES).unwrap_or_default(), "");
         let general = node.iter().filter(|(key, _)| key.starts_with("ssl.") || key.starts_with("config.providers"));
-        let of_listener = node.iter().filter_map(|(key, value)| Some((key.strip_prefix(&own)?, value)));
+        let of_listener = node.iter().filter_map(|(key, value)| Some((key.strip_prefix(&listener_prefix)?, value)));
         for (key, value) in general.chain(of_listener.filter(|(key, _)| key.starts_with("ssl."))) {
             client.set(key, value);
         }

@@ -94,7 +94,8 @@ pub(super) async fn require_override_is_read(project: &ComposeProject) -> Result
     }
 }
 
-/// The arguments are the values of `COMPOSE_FILE` and `COMPOSE_PATH_SEPARATOR`.
+/// The advice to add the override file to `COMPOSE_FILE`. The arguments are the values of `COMPOSE_FILE` and
+/// `COMPOSE_PATH_SEPARATOR`.
 fn advise_on_variable(files: Option<&str>, separator: Option<&str>) -> String {
     let files = files.unwrap_or("YOUR_FILES");
     let separator = separator.unwrap_or(":");

@@ -1,4 +1,4 @@
-//! All that is done while the brokers still run.
+//! Prepares the conversion while the brokers are still running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
@@ -56,7 +56,8 @@ struct ComposeBroker {
     broker: ContainerBroker,
 }
 
-/// A container's user may be any, so its files can be read by all who get into their folder. [`FOLDER`] keeps the others out.
+/// Writes a file that is readable by everyone who can enter its folder, because a container may run as any user. The
+/// permissions of [`FOLDER`] keep the host's other users out.
 fn write_for_container(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
     let path = folder.join(name);
     let writing = fs::create_dir_all(folder).and_then(|()| fs::set_permissions(folder, Permissions::from_mode(0o755)));
@@ -66,7 +67,8 @@ fn write_for_container(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) -> Re
     writing.map_err(Failure::unwritten(&path))
 }
 
-/// Writes how a broker reaches ZooKeeper and the other brokers, for us to do the same.
+/// Writes the settings and files with which a broker logs in at ZooKeeper and at the other brokers, so that we can log
+/// in the same way. Returns the name of the inter-broker listener.
 async fn write_logins(broker: &ContainerBroker, folder: &Path) -> Result<String, Failure> {
     let jaas = broker.found.read_jaas().await?;
     let draft = ControllerDraft::of(&broker.found.config, &jaas);
@@ -95,7 +97,7 @@ async fn write_logins(broker: &ContainerBroker, folder: &Path) -> Result<String,
     Ok(draft.inter_broker_listener())
 }
 
-/// Where each broker is now, and will be in its next container.
+/// The address of each broker's `listener`, in a form that stays valid for its next container.
 fn find_addresses(
     brokers: &[ComposeBroker],
     facts: &ClusterFacts,
@@ -128,7 +130,8 @@ fn find_addresses(
     brokers.iter().map(find).collect()
 }
 
-/// Each controller is found by its service's name. With TLS it needs the name in its certificate.
+/// Chooses each controller's address: the name of its service, and a free port. The broker's own host is used instead
+/// on the host's network, where services have no names, and with TLS, where the name must match the certificate.
 fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddress>) -> QuorumVoters {
     let mut taken = BTreeSet::from_iter(brokers.iter().flat_map(|named| &named.broker.process.ports).copied());
     let mut voters = QuorumVoters::default();
@@ -148,9 +151,9 @@ fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddr
 
 /// An anonymous volume with a log directory. Compose would keep it only as long as its container, so the override file names it.
 struct KeptVolume {
-    /// Its name in that file.
+    /// The volume's name in the override file.
     name: String,
-    /// Where the container has it.
+    /// The path at which the container mounts it.
     path: String,
     docker_name: String,
 }
@@ -167,7 +170,8 @@ fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec
     kept
 }
 
-/// The next container lacks the anonymous volumes that are not kept, so files in those must be copied.
+/// The definition of the container that will replace the broker's. It lacks the anonymous volumes that are not kept, so
+/// files in those must be copied.
 fn describe_next_container(broker: &ComposeBroker) -> ContainerDefinition {
     let kept_volumes = list_kept_volumes(broker);
     let is_lost = |path: &String| {
@@ -179,7 +183,7 @@ fn describe_next_container(broker: &ComposeBroker) -> ContainerDefinition {
     definition
 }
 
-/// Shows all but the notes, and refuses if there is a blocker.
+/// Shows all findings except notes, and fails if one of them is a blocker.
 fn show_and_refuse(findings: &[Finding], on_progress: &dyn Fn(&str)) -> Result<(), Failure> {
     let shown = Vec::from_iter(findings.iter().filter(|finding| finding.severity != Severity::Note).cloned());
     for group in group_findings(&shown) {
@@ -191,8 +195,9 @@ fn show_and_refuse(findings: &[Finding], on_progress: &dyn Fn(&str)) -> Result<(
     refuse(&blockers, "no broker was stopped")
 }
 
-/// This comes before all other findings, because most of their remedies replace the container, which may lose such a directory. Nor
-/// does the new image start with a volume that is mounted above its own.
+/// Refuses log directories that the next container could not use, such as one on a volume that is mounted above the new
+/// image's own volume. This is checked before everything else, because most other remedies replace the container, which
+/// may lose such a directory.
 async fn require_usable_log_directories(
     brokers: &[ComposeBroker],
     accepted: &AcceptedFindings,
@@ -343,8 +348,8 @@ pub async fn prepare_conversion(
             .get(&id)
             .into_iter()
             .flat_map(|registration| registration.endpoints.values());
-        let passing = container.list_passing_ports().await?;
-        if let Some(endpoint) = advertised.find(|endpoint| passing.contains(&endpoint.port.to_string())) {
+        let random_ports = container.list_random_ports().await?;
+        if let Some(endpoint) = advertised.find(|endpoint| random_ports.contains(&endpoint.port.to_string())) {
             machine.faults.push(MachineFault::Unusable {
                 cause: format!(
                     "it advertises port {}, which Docker has chosen, and which its next container won't have",
@@ -368,7 +373,7 @@ pub async fn prepare_conversion(
         write_for_container(&work, &format!("{id}.properties"), config.written().clone().with("broker.id", id).text())?;
         saved.export.push(format!("--broker-config={}/{id}.properties", work.display()));
         for dir in broker.found.list_log_dirs() {
-            // Without a volume there is a blocker.
+            // A directory that is on no volume is skipped here, because it has its own blocker.
             if let Ok((volume, rest)) = container.locate(&dir).await {
                 saved.add_log_dir(id, &volume, &rest);
             }
@@ -379,7 +384,8 @@ pub async fn prepare_conversion(
         saved.override_text += &format!("volumes:\n{volume_lines}");
     }
     saved.export.push(format!("--quorum-voters={voters}"));
-    // With the broker's variables the tool would want the broker's ports.
+    // The broker's variables are cleared, because otherwise the tool would try to bind the broker's ports, such as that
+    // for JMX.
     saved.upgrade = format!(
         "{} exec -e JMX_PORT= -e KAFKA_JMX_OPTS= -e KAFKA_OPTS= {} {}/bin/kafka-features.sh --bootstrap-controller {} --command-config {CONTAINER_FOLDER}/admin.properties upgrade {} {}",
         project.with_override().render_command(),
@@ -395,7 +401,7 @@ pub async fn prepare_conversion(
         &[FactSource::Machines, FactSource::NewRelease, FactSource::Requests],
         &facts,
     );
-    // A single node logs in only at itself.
+    // A single node logs in only to itself, so no password crosses the network.
     if brokers.len() > 1 {
         facts.brokers.settings.insert(first.broker.id, BrokerSettings::of(first.broker.found.config.all()));
         findings.extend(check_controller_login(&facts));

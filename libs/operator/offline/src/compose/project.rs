@@ -15,7 +15,8 @@ use super::docker::{attempt_docker, read_json, run_docker};
 /// The override file that compose reads by itself.
 pub(super) const USUAL_OVERRIDE: &str = "compose.override.yaml";
 
-/// The one for an operator who names the files. Compose would add the usual one to any other project in the same folder.
+/// The override file for an operator who uses `--file`. It has another name, because compose would add the usual one to
+/// any other project in the same folder.
 const NAMED_OVERRIDE: &str = "compose.kraft.yaml";
 
 /// The files that compose looks for by itself. It takes the first that exists.
@@ -32,7 +33,7 @@ pub struct ComposeProject {
 pub(super) async fn read_variable(name: &str) -> Option<String> {
     let variables = match run_docker(&["compose", "config", "--environment"]).await {
         Ok(printed) => printed,
-        // Older releases of compose don't print them, nor does any that finds no file.
+        // This command fails with older releases of compose, and with any release that finds no compose file.
         Err(_) => match std::env::var(name) {
             Ok(value) => return Some(value),
             Err(_) => std::fs::read_to_string(".env").ok()?,
@@ -71,7 +72,8 @@ impl ComposeProject {
         Ok(Self::of(started, &read_without_flag.unwrap_or_default()))
     }
 
-    /// `read_without_flag` has the form of `COMPOSE_FILE`.
+    /// The project that was started from the files `started`. It needs no `--file` if compose finds all of them by
+    /// itself. `read_without_flag` lists the files that compose finds, in the format of `COMPOSE_FILE`.
     fn of(mut started: Vec<String>, read_without_flag: &str) -> Self {
         started.retain(|file| file != USUAL_OVERRIDE && file != NAMED_OVERRIDE);
         let names = Vec::from_iter(read_without_flag.split([':', ',', ';']).map(|file| Path::new(file).file_name()));
@@ -127,7 +129,7 @@ impl ComposeProject {
         run_docker(&self.list_words(arguments)).await
     }
 
-    /// All of its files as one, with their variables filled in.
+    /// The project's merged configuration, with its variables filled in.
     pub(super) async fn read_config(&self) -> Result<Value, Failure> {
         read_json(&self.list_words(&["config", "--format=json"])).await
     }

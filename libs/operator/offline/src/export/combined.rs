@@ -1,4 +1,4 @@
-//! `export --combined`: the brokers become controllers too, on the directories that they have.
+//! `export --combined`: each broker also becomes a controller, and keeps its existing log directories.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -26,8 +26,9 @@ pub struct CombinedQuorum {
     pub(super) metadata_dirs: Vec<PathBuf>,
 }
 
-/// Refuses directories on which Kafka has run in KRaft mode, before ZooKeeper's outdated metadata can suggest anything else. A metadata log that
-/// an earlier export has left no longer counts afterwards.
+/// Refuses directories on which Kafka has already run in KRaft mode. This must come first, because ZooKeeper's metadata
+/// is then outdated, and other checks would give misleading advice. It also clears `has_metadata_log`, because an
+/// unused log from an earlier export is no obstacle.
 pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure> {
     let mut reasons = Vec::new();
     for dir in brokers.logs.iter_mut().flat_map(|broker| &mut broker.dirs) {
@@ -64,19 +65,20 @@ fn find_unnamed_brokers(request: &ExportRequest, brokers: &NamedBrokers, image: 
 pub(super) fn plan_quorum(
     request: &ExportRequest,
     brokers: &NamedBrokers,
-    (image, judged): (&MetadataImage, &CheckedBrokers),
+    (image, checked): (&MetadataImage, &CheckedBrokers),
     reasons: &mut Vec<String>,
 ) -> CombinedQuorum {
     let named: BTreeSet<NodeId> = brokers.logs.iter().map(|broker| broker.id).collect();
-    // Two nodes that were left out could elect one of themselves, with empty metadata.
+    // Every broker must be converted, because two that were left out could elect one of themselves as leader, with
+    // empty metadata.
     reasons.extend(find_unnamed_brokers(request, brokers, image));
-    reasons.extend(judged.conversions.iter().filter(|conversion| conversion.is_new).map(|conversion| {
+    reasons.extend(checked.conversions.iter().filter(|conversion| conversion.is_new).map(|conversion| {
         format!(
             "{} was never used by a broker: name the directory in the volume that has meta.properties",
             conversion.dir.display()
         )
     }));
-    reasons.extend(judged.lost_topics.iter().map(|topic| {
+    reasons.extend(checked.lost_topics.iter().map(|topic| {
         format!(
             "ZooKeeper has no metadata for topic {topic}, so Kafka would set its messages aside: if it was deleted on purpose, move its directories \
              out of the volumes; otherwise check that this is the brokers' ZooKeeper, with its own volume"
@@ -122,7 +124,8 @@ pub fn undo_export(request: &ExportRequest) -> Result<Vec<PathBuf>, Failure> {
     refuse_used_logs(&mut brokers)?;
     let dirs: Vec<_> = brokers.logs.iter().flat_map(|broker| &broker.dirs).collect();
     let mut reasons: Vec<_> = brokers.find_foreign_owners().collect();
-    // Kafka may have run on the others. Beside a converted `meta.properties` a log is complete, and names them.
+    // All brokers must be named, because Kafka may have run on those that are left out. If a `meta.properties` is
+    // converted, the metadata log beside it is complete, and shows which brokers exist.
     let is_converted = |dir: &BrokerDir| matches!(dir.properties, Some((MetaPropertiesVersion::V1, _)));
     if let Some(dir) = dirs.iter().find(|dir| is_converted(dir) && dir.path.join(PARTITION_DIR).exists()) {
         reasons.extend(find_unnamed_brokers(request, &brokers, &LogOnDisk::read(&dir.path, None)?.image));

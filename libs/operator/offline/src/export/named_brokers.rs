@@ -35,7 +35,8 @@ impl NamedBrokers {
             configs.push((id, config));
         }
 
-        // A volume may be mounted elsewhere than in the broker's container.
+        // With `--combined`, `--broker-dir` replaces the broker's `log.dirs`, because a volume may be mounted at
+        // another path here than in the broker's container.
         let is_elsewhere = |id: &NodeId| request.combined && request.broker_dirs.iter().any(|(named, _)| named == id);
         let configured = configs.iter().filter(|(id, _)| !is_elsewhere(id));
         let configured = configured.flat_map(|(id, config)| config.log_dirs().into_iter().map(|dir| (*id, dir)));
@@ -46,12 +47,13 @@ impl NamedBrokers {
         Ok(Self { logs, configs })
     }
 
-    /// Kafka could not read the files that another user writes there.
+    /// A reason against the export for each log directory that belongs to another user, because Kafka might be unable
+    /// to read the files that we write there.
     pub(super) fn find_foreign_owners(&self) -> impl Iterator<Item = String> {
         self.logs.iter().flat_map(|broker| &broker.dirs).filter_map(|dir| {
-            let found = dir.path.join("meta.properties").metadata().or_else(|_| dir.path.metadata()).ok()?;
-            let user = found.uid();
-            let group = found.gid();
+            let metadata = dir.path.join("meta.properties").metadata().or_else(|_| dir.path.metadata()).ok()?;
+            let user = metadata.uid();
+            let group = metadata.gid();
             if user == geteuid().as_raw() {
                 return None;
             }
@@ -63,7 +65,8 @@ impl NamedBrokers {
     }
 }
 
-/// Only a broker's settings show whether one of its directories was left out.
+/// Checks that all log directories of each broker are named. That requires the broker's settings, because only they
+/// show whether one was left out.
 fn require_all_log_dirs(logs: &[BrokerLogs], configs: &[(NodeId, BrokerConfig)]) -> Result<(), Failure> {
     for BrokerLogs { id, .. } in logs {
         if !configs.iter().any(|(configured, _)| configured == id) {

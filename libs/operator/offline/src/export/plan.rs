@@ -49,7 +49,7 @@ pub struct ExportPlan {
     pub pending_deletions: u64,
     /// The brokers of the request.
     pub brokers: NamedBrokers,
-    /// Only if the brokers become controllers too.
+    /// The quorum of combined nodes; `None` if there is a separate controller.
     pub quorum: Option<CombinedQuorum>,
 }
 
@@ -92,42 +92,44 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
     let prepared =
         prepare(records, request.metadata_version, stopped.time, &request.absent_brokers).map_err(contradiction)?;
     let node_id = request.node_id;
-    let mut judged = check_brokers(&brokers.logs, &prepared.image, &cluster_id);
+    let mut checked = check_brokers(&brokers.logs, &prepared.image, &cluster_id);
     let quorum = if request.combined {
-        Some(plan_quorum(request, &brokers, (&prepared.image, &judged), &mut reasons))
+        Some(plan_quorum(request, &brokers, (&prepared.image, &checked), &mut reasons))
     } else {
         reasons.extend(check_controller(request, &brokers, &prepared.image));
         None
     };
     if !request.converts()
         && !request.dry_run
-        && let Some(first) = judged.without_topic_id.first()
+        && let Some(first) = checked.without_topic_id.first()
     {
         reasons.push(format!(
             "{} replicas have no partition.metadata, {}/{} among them, and Kafka would set them aside: add --convert-brokers",
-            judged.without_topic_id.len(),
+            checked.without_topic_id.len(),
             first.dir.display(),
             first.replica
         ));
     }
 
-    judged.notes.extend(warn_of_missing_topic_ids(&brokers, &prepared.image, &cluster_id));
+    checked.notes.extend(warn_of_missing_topic_ids(&brokers, &prepared.image, &cluster_id));
     if let Err(unwritable) = prepared.image.to_records() {
         reasons.push(unwritable.to_string());
     }
-    reasons.append(&mut judged.problems);
-    judged.notes.extend(describe_leaderless_partitions(&prepared.image, &request.absent_brokers));
+    reasons.append(&mut checked.problems);
+    checked.notes.extend(describe_leaderless_partitions(&prepared.image, &request.absent_brokers));
     if !reasons.is_empty() {
         return Err(refused(request, &stopped, reasons));
     }
 
-    // An id that is not in the directory yet counts only if this export writes it there. A node with both roles may start
-    // before that, with an id of Kafka's choice, so it reports the directories of its replicas itself.
-    let known =
+    // Replicas are assigned only to directories whose id is already on disk, or is written by this export. Combined
+    // nodes get no assignments, because such a node may start before its id is written, and Kafka then chooses another.
+    // These nodes report the directories of their replicas themselves.
+    let has_reliable_id =
         |conversion: &&DirectoryConversion| !request.combined && (request.convert_brokers || conversion.is_done);
-    let ids: Vec<_> = judged.conversions.iter().filter(known).map(|conversion| conversion.directory_id).collect();
+    let ids: Vec<_> =
+        checked.conversions.iter().filter(has_reliable_id).map(|conversion| conversion.directory_id).collect();
     let image = assign_directories(&prepared.image, |topic_id, partition, broker| {
-        judged.replica_directories.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
+        checked.replica_directories.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
     });
     let prepared = ExportMetadata { image: image.map_err(contradiction)?, ..prepared };
 
@@ -138,7 +140,7 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
         properties: MetaProperties { node_id, cluster_id: cluster_id.clone(), directory_id },
         cluster_id,
         prepared,
-        checked_brokers: judged,
+        checked_brokers: checked,
         warnings: warnings.take(WARNINGS_MAX).collect(),
         warning_count: imported.warning_count + stopped.notes.len() as u64,
         pending_deletions: imported.manifest.pending_deletions,
@@ -179,7 +181,8 @@ fn check_controller(request: &ExportRequest, brokers: &NamedBrokers, image: &Met
     reasons
 }
 
-/// A note for the brokers on other machines, if topics have only now got their ids.
+/// A warning about the brokers that are not part of this export, if they have replicas of topics whose ids were derived
+/// just now.
 fn warn_of_missing_topic_ids(brokers: &NamedBrokers, image: &MetadataImage, cluster_id: &str) -> Option<String> {
     let topics = image.topics();
     let is_derived = |id| topics.name(id).is_some_and(|name| derived_topic_id(cluster_id, name) == id);
@@ -233,15 +236,15 @@ fn contradiction(error: metadata_core::image::ReplayError) -> Failure {
 
 /// Why the directory can't be written into, if it can't.
 fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
-    let at = dir.display();
+    let dir_name = dir.display();
     let reason = match occupancy(dir).map_err(explain_store_error)? {
         DirectoryOccupancy::Free | DirectoryOccupancy::Begun => None,
         DirectoryOccupancy::Formatted(properties) => Some(format!(
-            "{at} is formatted already, for node {} of cluster {}: name another --data-dir",
+            "{dir_name} is formatted already, for node {} of cluster {}: name another --data-dir",
             properties.node_id, properties.cluster_id
         )),
         DirectoryOccupancy::Foreign(name) => {
-            Some(format!("{at} is not empty, it holds {name}: name another --data-dir"))
+            Some(format!("{dir_name} is not empty, it holds {name}: name another --data-dir"))
         }
     };
     Ok(reason)

@@ -1,4 +1,4 @@
-//! Builds the metadata that KRaft starts with from that of a stopped cluster.
+//! Turns the metadata of a stopped cluster into the metadata that KRaft starts with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,8 @@ use metadata_core::image::{MetadataDelta, MetadataImage, ReplayError};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, MetadataRecord, PartitionRecord, VersionedRecord, ZkMigrationState};
 
-/// The epoch of the exported records. A new quorum's first election has epoch 1, and the one after the export a later
-/// one.
+/// The leader epoch of the exported records. It is 1, as after a new quorum's first election, so the first election
+/// after the export gets a higher one.
 const EPOCH: KRaftLeaderEpoch = KRaftLeaderEpoch(1);
 
 /// The lowest metadata version that both Kafka 3.9 and Kafka 4.x start from.
@@ -54,7 +54,7 @@ pub fn supported_version(version: MetadataVersion) -> Result<MetadataVersion, Co
 /// - Configs are translated if Kafka 4.x does not accept them, see [`translate`].
 ///
 /// # Errors
-/// The records contradict each other, which none that `store-zk` imports do.
+/// The records contradict each other. That does not happen with records that `store-zk` has imported.
 pub(super) fn prepare(
     records: Vec<VersionedRecord>,
     version: MetadataVersion,
@@ -117,8 +117,8 @@ fn in_sync(partition: &PartitionRecord, absent: &BTreeSet<NodeId>) -> Vec<NodeId
     if present.is_empty() { replicas } else { present }
 }
 
-/// The same metadata with the directories of replicas, as far as `directory` has them; all others are MIGRATING, until
-/// their brokers report them. Nothing changes at a metadata version that has no directories.
+/// Returns the image with a log directory assigned to each replica. Where `directory` returns `None`, the replica is
+/// MIGRATING until its broker reports the directory. Nothing changes at a metadata version that has no directories.
 ///
 /// # Errors
 /// As [`prepare`].
@@ -141,8 +141,9 @@ pub(super) fn assign_directories(
     Ok(apply_at_log_end(delta, image.timestamp()))
 }
 
-/// Places the image at the end of a log that has the first leader's own record, and then these. Records that can't be
-/// written are ignored here, because writing them fails later.
+/// Applies the delta at the position where a log would end that holds the first leader's LeaderChange record, followed
+/// by the image's records. An image that can't be converted to records is not an error here, because that is reported
+/// later.
 fn apply_at_log_end(delta: MetadataDelta, time: TimestampMs) -> MetadataImage {
     let records = delta.image().to_records().map_or(0, Iterator::count);
     let end_offset = Offset(i64::try_from(records).unwrap_or(i64::MAX - 1) + 1);

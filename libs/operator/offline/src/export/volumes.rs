@@ -1,8 +1,11 @@
 //! The order in which the log directories of all brokers become those of nodes with both roles, and in which that is undone.
 //!
-//! The old release starts while every `meta.properties` is its own, whatever else was written. Kafka in KRaft mode starts with either
-//! kind, but must find its metadata log and every topic id, or it would set all replicas aside. So those are written before the first
-//! `meta.properties` is converted, and removed after the last one is back: wherever the steps end, one release or the other can start.
+//! The old release can start as long as no `meta.properties` is converted, whatever else was written. Kafka in KRaft
+//! mode starts with either version of that file, but it must find its metadata log and every topic id, or it would set
+//! all replicas aside.
+//!
+//! So the log and the topic ids are written before the first `meta.properties` is converted, and removed only after the
+//! last one is restored. Wherever the steps are interrupted, one of the two releases can start.
 
 use std::path::{Path, PathBuf};
 
@@ -23,10 +26,10 @@ pub(super) enum VolumeStep<'a> {
     RestoreMetaProperties(&'a Path),
     WriteTopicId(&'a TopicIdToWrite),
     WriteMetadataLog(&'a Path, &'a MetadataImage),
-    /// With the cluster's id.
+    /// The second field is the cluster's id.
     ConvertMetaProperties(&'a DirectoryConversion, &'a str),
     RemoveMetadataLog(&'a Path),
-    /// With the cluster's id, from which the export has derived them.
+    /// The second field is the cluster's id, from which the export has derived the topic ids.
     RemoveDerivedTopicIds(&'a BrokerDir, &'a str),
 }
 
@@ -42,7 +45,7 @@ impl VolumeStep<'_> {
                 convert(&conversion.dir, conversion.broker, cluster_id, conversion.directory_id)
             }
             Self::RemoveMetadataLog(dir) => remove_metadata_log(dir),
-            // After an upgrade to Kafka 2.8 the topics would get other ids.
+            // The derived ids must go, because a later upgrade to Kafka 2.8 would give the topics other ids.
             Self::RemoveDerivedTopicIds(dir, cluster_id) => {
                 for replica in &dir.replicas {
                     if replica.topic_id == Some(derived_topic_id(cluster_id, &replica.topic)) {
@@ -64,20 +67,22 @@ pub(super) fn find_metadata_dirs(brokers: &[BrokerLogs], is_voter: impl Fn(NodeI
         .collect()
 }
 
-/// An earlier export is undone first, because the old release may have changed the metadata since.
+/// The steps of a conversion, in order. They begin by undoing any earlier export, because the old release may have
+/// changed the metadata since.
 pub(super) fn list_conversion_steps<'a>(
-    judged: &'a CheckedBrokers,
+    checked: &'a CheckedBrokers,
     metadata_dirs: &'a [PathBuf],
     image: &'a MetadataImage,
     cluster_id: &'a str,
 ) -> Vec<VolumeStep<'a>> {
-    let dirs = || judged.conversions.iter().map(|conversion| conversion.dir.as_path());
+    let dirs = || checked.conversions.iter().map(|conversion| conversion.dir.as_path());
     let mut steps = Vec::new();
     steps.extend(dirs().map(VolumeStep::RestoreMetaProperties));
     steps.extend(dirs().map(VolumeStep::RemoveMetadataLog));
-    steps.extend(judged.without_topic_id.iter().map(VolumeStep::WriteTopicId));
+    steps.extend(checked.without_topic_id.iter().map(VolumeStep::WriteTopicId));
     steps.extend(metadata_dirs.iter().map(|dir| VolumeStep::WriteMetadataLog(dir, image)));
-    steps.extend(judged.conversions.iter().map(|conversion| VolumeStep::ConvertMetaProperties(conversion, cluster_id)));
+    steps
+        .extend(checked.conversions.iter().map(|conversion| VolumeStep::ConvertMetaProperties(conversion, cluster_id)));
     steps
 }
 

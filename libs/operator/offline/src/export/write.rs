@@ -10,7 +10,8 @@ use kafka_log::{BACKUP, convert, write_full_directory, write_topic_id};
 use super::volumes::list_conversion_steps;
 use super::{ExportPlan, ExportRequest, combined};
 
-/// Writes everything. The controller's directory comes last, so that everything is complete if it is.
+/// Writes everything. The controller's directory comes last, so a complete controller directory means a complete
+/// export.
 /// `on_convert` is called with each log directory before it is converted for a separate controller. It blocks.
 ///
 /// # Errors

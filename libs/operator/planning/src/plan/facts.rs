@@ -53,40 +53,44 @@ pub struct RunbookFacts {
 impl RunbookFacts {
     /// What ZooKeeper and its brokers show.
     pub fn of(facts: &ClusterFacts, choices: OperatorChoices) -> Self {
-        let mut known = Self { choices, ..Self::default() };
+        let mut result = Self { choices, ..Self::default() };
         let settings = || facts.brokers.settings.values();
-        known.listeners =
+        result.listeners =
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
-        known.old_release = facts.brokers.old_release();
-        known.protocol = facts.brokers.protocols.values().min().copied();
+        result.old_release = facts.brokers.old_release();
+        result.protocol = facts.brokers.protocols.values().min().copied();
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
-        known.mtls_listeners = known.listeners.keys().filter(has_mtls).cloned().collect();
-        known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
+        result.mtls_listeners = result.listeners.keys().filter(has_mtls).cloned().collect();
+        // The first of these is the inter-broker listener. A second one is the control plane's.
+        result.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
 
-        let only = if known.listeners.len() == 1 { known.listeners.keys().next().cloned() } else { None };
+        let only_listener = if result.listeners.len() == 1 { result.listeners.keys().next().cloned() } else { None };
         let reported_listener = settings().next().map(|broker| broker.inter_broker_listener());
-        known.inter_broker_listener = facts.controllers.inter_broker_listener.clone().or(reported_listener).or(only);
+        result.inter_broker_listener =
+            facts.controllers.inter_broker_listener.clone().or(reported_listener).or(only_listener);
         for (id, broker) in &facts.zookeeper.registrations {
-            let between = known.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
-            known.addresses.extend(between.or(broker.endpoints.values().next()).map(|at| (id.0, at.to_string())));
-            known.racks.insert(id.0, broker.rack.clone());
+            let inter_broker = result.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
+            result
+                .addresses
+                .extend(inter_broker.or(broker.endpoints.values().next()).map(|endpoint| (id.0, endpoint.to_string())));
+            result.racks.insert(id.0, broker.rack.clone());
         }
 
         let Some(image) = &facts.image else {
             // Without the partitions it is unknown which brokers may be down together.
-            known.schedule.groups = known.racks.keys().map(|id| vec![*id]).collect();
-            return known;
+            result.schedule.groups = result.racks.keys().map(|id| vec![*id]).collect();
+            return result;
         };
         let question = RollQuestion {
-            at_once: known.choices.at_once,
+            at_once: result.choices.at_once,
             min_in_sync: facts.brokers.min_in_sync(),
             accepted: facts.accepted.clone(),
             ..RollQuestion::default()
         };
-        known.partitions = image.topics().partition_count();
-        known.schedule = schedule(image, &known.racks, &question);
-        known.down_brokers =
-            image.topics().tally().brokers().map(|id| id.0).filter(|id| !known.racks.contains_key(id)).collect();
-        known
+        result.partitions = image.topics().partition_count();
+        result.schedule = schedule(image, &result.racks, &question);
+        result.down_brokers =
+            image.topics().tally().brokers().map(|id| id.0).filter(|id| !result.racks.contains_key(id)).collect();
+        result
     }
 }

@@ -56,7 +56,8 @@ fn serialize_command<S: Serializer>(command: &ShellCommand, serializer: S) -> Re
     serializer.collect_str(command)
 }
 
-/// Brokers that are restarted at the same time; or all that are down, or held back.
+/// Brokers that are restarted at the same time. All brokers that are down form a group too, and so do all that can't be
+/// restarted safely.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RestartGroup {
     /// The brokers' ids.

@@ -5,12 +5,13 @@ use deployment::setup::{ControllerPort, FIRST_PORT};
 use super::RunbookFacts;
 
 impl RunbookFacts {
-    /// The listeners that the controllers relay, apart from the inter-broker listener. They can't pass a client's certificate on.
+    /// The listeners that the controllers relay, apart from the inter-broker listener. By default clients' listeners
+    /// with mTLS are left out, because a relay can't pass a client's certificate on.
     fn extra_relay_listeners(&self) -> Vec<&String> {
         if self.choices.migration_mode {
             return Vec::new();
         }
-        let Some(between) = &self.inter_broker_listener else { return Vec::new() };
+        let Some(inter_broker) = &self.inter_broker_listener else { return Vec::new() };
         let served: Vec<_> = match &self.choices.file {
             Some(file) => file.brokers.listeners.keys().collect(),
             None => self
@@ -19,7 +20,7 @@ impl RunbookFacts {
                 .filter(|name| !self.mtls_listeners.contains(*name) || self.is_control_plane(name))
                 .collect(),
         };
-        served.into_iter().filter(|name| *name != between).collect()
+        served.into_iter().filter(|name| *name != inter_broker).collect()
     }
 
     fn is_control_plane(&self, listener: &str) -> bool {
@@ -33,13 +34,13 @@ impl RunbookFacts {
             None => FIRST_PORT,
         };
         let port = |port: ControllerPort| first.saturating_add(port as u16);
-        let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
+        let inter_broker = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
         let mut ports = vec![
             format!("{} for each other", port(ControllerPort::Peers)),
             format!("{} for each other and for brokers", port(ControllerPort::Own)),
         ];
         if !self.choices.migration_mode {
-            ports.push(format!("{} for brokers and for clients of {between}", port(ControllerPort::InterBroker)));
+            ports.push(format!("{} for brokers and for clients of {inter_broker}", port(ControllerPort::InterBroker)));
         }
         for (name, port) in self.extra_relay_listeners().into_iter().zip(port(ControllerPort::Clients)..) {
             let users = if self.is_control_plane(name) { "brokers, in place" } else { "clients" };

@@ -32,21 +32,21 @@ pub fn format_minutes(minutes: u64) -> String {
 
 impl Runbook {
     /// The runbook of a cluster.
-    pub fn of(known: &RunbookFacts) -> Self {
-        let restarts = known.restarts();
-        let route = MigrationRoute { uses_migration_mode: known.choices.migration_mode, ..MigrationRoute::default() };
+    pub fn of(facts: &RunbookFacts) -> Self {
+        let restarts = facts.restarts();
+        let route = MigrationRoute { uses_migration_mode: facts.choices.migration_mode, ..MigrationRoute::default() };
         let stages = StageName::list_on(&route).flat_map(|stage| match stage {
-            StageName::Controllers => known.preparation(),
-            StageName::MigrationMode => vec![known.plan_migration_mode()],
-            StageName::Takeover => vec![known.takeover()],
-            StageName::Brokers => vec![known.plan_rolling_restart(&restarts)],
+            StageName::Controllers => facts.preparation(),
+            StageName::MigrationMode => vec![facts.plan_migration_mode()],
+            StageName::Takeover => vec![facts.takeover()],
+            StageName::Brokers => vec![facts.plan_rolling_restart(&restarts)],
             // The last three stages take one command, and no maintenance window.
             StageName::Finalize => vec![RunbookStep::ending()],
             StageName::HandOver | StageName::Finish => Vec::new(),
         });
-        let mut steps = known.upgrades();
+        let mut steps = facts.upgrades();
         steps.extend(stages);
-        Self { needs: known.list_prerequisites(), steps, restarts }
+        Self { needs: facts.list_prerequisites(), steps, restarts }
     }
 }
 
@@ -70,7 +70,7 @@ impl RunbookFacts {
             Some(file) => file.controllers.hosts.join(", "),
             None => "three".to_owned(),
         };
-        // Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine times as much as ours.
+        // In GiB. Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine times as much as ours.
         let memory = 4 * self.partitions.div_ceil(250_000).max(1);
         let machines = format!(
             "{hosts}, each with 2 cores, {memory} GiB of memory and 20 GiB of disk. Apache Kafka's own controllers run there afterwards. These and \
@@ -85,6 +85,7 @@ impl RunbookFacts {
         needs.map(|(thing, what)| RunbookPrerequisite { thing, what }).into()
     }
 
+    /// How long it takes to restart all brokers, one after the other.
     fn minutes_for_each_broker(&self) -> u64 {
         self.choices.restart_minutes * self.racks.len() as u64
     }
@@ -183,7 +184,8 @@ impl RunbookFacts {
         }
     }
 
-    /// No broker has to be the last one, because none of them is the controller after the takeover.
+    /// The restarts, in order. No broker has to be restarted last, because none of them is the controller after the
+    /// takeover.
     fn restarts(&self) -> Vec<RestartGroup> {
         let restart =
             |brokers: &[i32], remark: &str| RestartGroup { brokers: brokers.to_vec(), remark: remark.to_owned() };

@@ -30,7 +30,7 @@ impl ControllerCandidate {
     /// Makes this broker stand for election from now on.
     pub(super) async fn start_candidacy(broker: NodeId, connector: &dyn ZkConnector) -> Result<Self, Failure> {
         let session = connector.connect().await?;
-        let standing = tokio::spawn(async move {
+        let election_task = tokio::spawn(async move {
             while *session.state().borrow() == SessionState::Connected {
                 if let Err(error) = elect(broker, &session).await {
                     tracing::debug!(%error, "the broker was not elected");
@@ -38,7 +38,7 @@ impl ControllerCandidate {
                 }
             }
         });
-        Ok(Self { election_task: standing })
+        Ok(Self { election_task })
     }
 }
 
@@ -46,7 +46,8 @@ impl ControllerCandidate {
 async fn elect(broker: NodeId, session: &Arc<dyn ZkSession>) -> Result<(), ZkError> {
     let (present, change) = session.watch_exists(path::CONTROLLER).await?;
     if let Some(controller) = present {
-        // A rollback waits for a broker that is the controller to delete this request. Ours has a persistent znode.
+        // A rollback creates this request, and waits for the broker that is the controller to delete it. So delete it
+        // only if `/controller` is ephemeral: that of our own controller is persistent.
         let (request, requested) = session.watch_exists(path::PREFERRED_ELECTION).await?;
         if request.is_some() && controller.ephemeral_owner != 0 {
             return session.multi(vec![ZkOp::delete(path::PREFERRED_ELECTION, None)]).await.map(drop);
@@ -57,13 +58,13 @@ async fn elect(broker: NodeId, session: &Arc<dyn ZkSession>) -> Result<(), ZkErr
         }
         return Ok(());
     }
-    let known = session.get_data(path::CONTROLLER_EPOCH).await?;
-    let ZkControllerEpoch(epoch) = decode_epoch(&known.data).unwrap_or_default();
+    let epoch_znode = session.get_data(path::CONTROLLER_EPOCH).await?;
+    let ZkControllerEpoch(epoch) = decode_epoch(&epoch_znode.data).unwrap_or_default();
     let data = ControllerZnode { id: broker, timestamp: None, kraft_epoch: None, passes_for_broker: false }.encode();
     let register =
         ZkOp::Create { path: path::CONTROLLER.to_owned(), data, acl: ZkAcl::world_all(), mode: CreateMode::Ephemeral };
     let next = encode_epoch(ZkControllerEpoch(epoch.saturating_add(1)));
-    session.multi(vec![register, ZkOp::set_data(path::CONTROLLER_EPOCH, next, known.stat.version)]).await?;
+    session.multi(vec![register, ZkOp::set_data(path::CONTROLLER_EPOCH, next, epoch_znode.stat.version)]).await?;
     Ok(())
 }
 

@@ -31,14 +31,14 @@ pub(super) struct RehearsalChanges {
 impl RehearsalChanges {
     pub(super) fn new(image: &MetadataImage, alive: &BTreeSet<NodeId>) -> Self {
         let names = std::iter::once(NAME.to_owned()).chain((2..).map(|number| format!("{NAME}-{number}")));
-        let free = names.into_iter().find(|name| image.topics().id(name).is_none());
+        let unused_name = names.into_iter().find(|name| image.topics().id(name).is_none());
         let setting = alive.first().and_then(|id| {
             let resource = ConfigResource::broker(Some(*id));
             let known = image.configs().get(&resource).map(|entries| &entries.0);
             let key = BROKER_KEYS.into_iter().find(|key| known.is_none_or(|known| !known.contains_key(*key)))?;
             Some((id.0, key))
         });
-        Self { topic: free.unwrap_or_default(), alive: alive.clone(), setting }
+        Self { topic: unused_name.unwrap_or_default(), alive: alive.clone(), setting }
     }
 
     fn resource(&self) -> ConfigTarget {
@@ -63,7 +63,7 @@ impl RehearsalChanges {
 
     /// The changes that create something. Topics need a broker that is alive.
     pub(super) fn list_creations(&self) -> Vec<MetadataChange> {
-        let one = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), Secret::new(value))]);
+        let one_config = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), Secret::new(value))]);
         let name = self.topic.clone();
         let replicas = self.alive.len().min(REPLICAS_MAX);
         let mut changes = vec![
@@ -80,7 +80,8 @@ impl RehearsalChanges {
             },
         ];
         if let Some((id, key)) = self.setting {
-            changes.push(MetadataChange::SetConfigs { resource: ConfigTarget::Broker(id), values: one(key, "2") });
+            changes
+                .push(MetadataChange::SetConfigs { resource: ConfigTarget::Broker(id), values: one_config(key, "2") });
         }
         if let Ok(replication_factor @ 1..) = i16::try_from(replicas) {
             changes.extend([
@@ -88,10 +89,13 @@ impl RehearsalChanges {
                     name: name.clone(),
                     partitions: 2,
                     replication_factor,
-                    configs: one("retention.ms", "86400000"),
+                    configs: one_config("retention.ms", "86400000"),
                 },
                 MetadataChange::AddPartitions { name, total: 3 },
-                MetadataChange::SetConfigs { resource: self.resource(), values: one("cleanup.policy", "compact") },
+                MetadataChange::SetConfigs {
+                    resource: self.resource(),
+                    values: one_config("cleanup.policy", "compact"),
+                },
                 MetadataChange::DeleteConfigs { resource: self.resource(), keys: ["retention.ms".to_owned()].into() },
             ]);
         }

@@ -16,11 +16,11 @@ pub struct ActReport {
     pub act: &'static str,
     /// The result, in words.
     pub told: String,
-    /// How long it took, the comparison after it included.
+    /// How long it took, including the comparison after it.
     pub seconds: f64,
-    /// Znodes that were compared after it.
+    /// How many znodes were compared after it.
     pub compared: u64,
-    /// Of them, those that differ.
+    /// How many of those differed.
     pub divergent: u64,
 }
 
@@ -69,7 +69,7 @@ pub struct RehearsalReport {
 }
 
 impl RehearsalReport {
-    /// Lets only a rehearsal pass in which both sides were always equal.
+    /// Fails unless ZooKeeper and the log were equal after every act.
     ///
     /// # Errors
     /// Divergent, with the differences.

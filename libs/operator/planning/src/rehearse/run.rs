@@ -34,7 +34,8 @@ use crate::digest::FamilyDigest;
 /// The controllers' id, unless a broker's id is at least as high.
 const NODE_ID: i32 = 3000;
 
-/// How long a migration may wait for the same reason. In a rehearsal nothing would end the wait.
+/// How long a migration may wait for the same reason before the rehearsal fails, because nothing in it would end the
+/// wait.
 const WAITING_MAX: Duration = Duration::from_secs(20);
 
 /// How long the simulated brokers may take to elect a controller.
@@ -79,22 +80,22 @@ pub async fn rehearse_checked(checked: &CheckResults, on_act: &dyn Fn(&ActReport
 pub async fn rehearse(backup: &ZkBackup, context: RehearsalContext<'_>) -> Result<RehearsalReport, Failure> {
     let zookeeper = FakeZooKeeper::holding(backup);
     let connector: Arc<dyn ZkConnector> = Arc::new(zookeeper.connector().as_superuser());
-    let seen = inspect_cluster(connector.as_ref()).await?;
-    let alive = seen.alive_ids();
+    let summary = inspect_cluster(connector.as_ref()).await?;
+    let alive = summary.alive_ids();
     let candidate = match alive.first() {
         Some(broker) => Some(ControllerCandidate::start_candidacy(*broker, connector.as_ref()).await?),
         None => None,
     };
 
     let report = RehearsalReport {
-        cluster_id: seen.cluster_id.clone(),
+        cluster_id: summary.cluster_id.clone(),
         brokers: alive.len(),
-        topics: seen.topics,
+        topics: summary.topics,
         znodes: backup.znodes.len() as u64,
         ..RehearsalReport::default()
     };
     let mut run =
-        RehearsalRun { context, zookeeper, connector, cluster_summary: seen, alive, report, begun: Instant::now() };
+        RehearsalRun { context, zookeeper, connector, cluster_summary: summary, alive, report, begun: Instant::now() };
     let result = run.run_all().await;
     drop(candidate);
     result?;
@@ -148,9 +149,9 @@ impl RehearsalRun<'_> {
 
         self.corrupt_znode()?;
         let (reporter, _reports) = ProgressReporter::new();
-        let found = controller.verify(COMPARISON_DETAIL, &reporter).await?.total.divergent;
+        let divergent = controller.verify(COMPARISON_DETAIL, &reporter).await?.total.divergent;
         let repaired = controller.repair().await?;
-        if found == 0 || repaired.written == 0 {
+        if divergent == 0 || repaired.written == 0 {
             return Err(Failure::damaged("a znode that was changed behind the controller's back was not found")
                 .next(REPORT_BUG));
         }
@@ -171,15 +172,16 @@ impl RehearsalRun<'_> {
         )
         .await?;
 
-        // A broker that is down would count as keeping a replica of the rehearsal's topic, which no broker has ever had.
+        // Without `despite_brokers` a broker that is down would block the rollback: it would seem to keep a replica of
+        // the rehearsal's topic, although no broker has ever had one.
         let order = RollbackOrder { dry_run: false, election_max: ELECTION_MAX, despite_brokers: true };
-        let back = controller.roll_back(order).await?;
+        let rollback = controller.roll_back(order).await?;
         controller.stop().await?;
-        if !back.troubles.is_empty() {
+        if !rollback.troubles.is_empty() {
             return Err(Failure::failed("the controller role was given back, but the cluster would not be healthy")
-                .whys(back.troubles));
+                .whys(rollback.troubles));
         }
-        let elected = match back.elected {
+        let elected = match rollback.elected {
             Some(id) => format!("broker {id} is the controller again"),
             None => "no broker is alive that could be the controller".to_owned(),
         };
@@ -244,7 +246,8 @@ impl RehearsalRun<'_> {
         }
     }
 
-    /// Makes the changes, and returns once ZooKeeper has them too. After the migration it doesn't wait for that.
+    /// Makes the changes, and returns once ZooKeeper has them too. After the finalization it does not wait for
+    /// ZooKeeper.
     async fn apply_changes(&mut self, controller: &Controller, changes: Vec<MetadataChange>) -> Result<usize, Failure> {
         let count = changes.len();
         for change in changes {
@@ -257,16 +260,16 @@ impl RehearsalRun<'_> {
         Ok(count)
     }
 
-    /// Compares both sides, and ends the act.
+    /// Compares ZooKeeper with the log, and ends the act.
     async fn compare_and_end_act(
         &mut self,
         act: &'static str,
-        told: String,
+        description: String,
         controller: &Controller,
     ) -> Result<(), Failure> {
         let (reporter, _reports) = ProgressReporter::new();
         let verified = controller.verify(COMPARISON_DETAIL, &reporter).await?;
-        self.end_act(act, told, verified);
+        self.end_act(act, description, verified);
         Ok(())
     }
 
@@ -282,7 +285,7 @@ impl RehearsalRun<'_> {
     }
 
     /// Ends an act, with the result of the comparison after it.
-    fn end_act(&mut self, act: &'static str, told: String, verified: impl Into<Option<VerifyReport>>) {
+    fn end_act(&mut self, act: &'static str, description: String, verified: impl Into<Option<VerifyReport>>) {
         let seconds = self.begun.elapsed().as_secs_f64();
         self.begun = Instant::now();
         let mut compared = 0;
@@ -294,7 +297,7 @@ impl RehearsalRun<'_> {
             self.report.differences.extend(verified.differences.into_iter().take(room));
         }
         self.report.divergent += divergent;
-        let act = ActReport { act, told, seconds, compared, divergent };
+        let act = ActReport { act, told: description, seconds, compared, divergent };
         (self.context.on_act)(&act);
         self.report.acts.push(act);
     }
@@ -305,21 +308,21 @@ async fn wait_until_in_step(controller: &Controller) -> Result<(), Failure> {
     let mut status = controller.watch();
     loop {
         let reason = {
-            let now = status.borrow_and_update();
-            if let Some(failure) = explain_stop(&now) {
+            let current = status.borrow_and_update();
+            if let Some(failure) = explain_stop(&current) {
                 return Err(failure);
             }
-            if now.state == DriverState::DualWrite && now.lag_records() == Some(0) {
+            if current.state == DriverState::DualWrite && current.lag_records() == Some(0) {
                 return Ok(());
             }
-            now.reason.clone()
+            current.reason.clone()
         };
 
         let changed = match &reason {
             None => status.changed().await,
-            // The same reason is reported again and again while it waits.
+            // A waiting controller reports the same reason again and again, so wait for a different one.
             Some(reason) => {
-                let another = status.wait_for(|now| now.reason.as_ref() != Some(reason));
+                let another = status.wait_for(|current| current.reason.as_ref() != Some(reason));
                 let Ok(changed) = timeout(WAITING_MAX, another).await else {
                     return Err(Failure::blocked(
                         "the migration would wait, and nothing in the rehearsal would end that",

@@ -42,9 +42,10 @@ pub struct MigrationAccount {
     pub is_kafkas: bool,
     /// The level of each feature, `metadata.version` and `kraft.version` included.
     pub features: BTreeMap<String, String>,
-    /// The cluster's `min.insync.replicas`, if eligible leader replicas are on, so that Kafka ignores the one in files (KIP-966).
+    /// The cluster-wide `min.insync.replicas`, if eligible leader replicas are enabled. Kafka then ignores the value in
+    /// the servers' files (KIP-966).
     pub min_in_sync: Option<String>,
-    /// Records in the log (exclusive end).
+    /// The end offset of the log (exclusive).
     pub log_end_offset: i64,
     /// The metadata as it was copied, and as it is now; empty if the log does not go back to the copy.
     pub families: Vec<FamilyDigest>,
@@ -79,16 +80,17 @@ impl MigrationProgress {
 }
 
 impl MigrationAccount {
-    /// Reads a controller's directory, also while it runs, and returns the present metadata, too.
+    /// Reads a controller's directory, even while the controller runs. Also returns the current metadata.
     ///
     /// # Errors
     /// It can't be read, or it is Kafka's and has no record of a migration.
     pub(super) fn read(data_dir: &Path) -> Result<(Self, MetadataImage), Failure> {
-        // That is so on a machine that has joined Kafka's quorum without a log, or once `before-hand-over` is deleted.
+        // Whether the directory is Kafka's, and has no trace of our controller. That happens on a machine that has
+        // joined Kafka's quorum without a log, and once `before-hand-over` has been deleted.
         let is_kafkas =
             !data_dir.join(RAFT_DIR).exists() && !is_handed_over(data_dir) && data_dir.join(QUORUM_STATE).exists();
-        let now = LogOnDisk::read(data_dir, None)?;
-        let state = now.image.zk_migration_state();
+        let current = LogOnDisk::read(data_dir, None)?;
+        let state = current.image.zk_migration_state();
         if is_kafkas && state == ZkMigrationState::None {
             return Err(Failure::failed(format!("{} has no record of a migration", data_dir.display()))
                 .why("its controllers never had one, or it is over: Kafka 4 leaves it out of its snapshots")
@@ -100,30 +102,31 @@ impl MigrationAccount {
         let timeline = TimelineBuilder::read(data_dir)?;
         let copied_at = timeline.copy_end_offset();
         let copied = copied_at.and_then(|at| LogOnDisk::read(data_dir, Some(at)).ok()).map(|log| log.image);
-        let families = |copied: MetadataImage| FamilyDigest::of(&copied, &now.image);
-        let levels = now.image.features().finalized().iter().map(|(name, level)| (name.to_string(), level.to_string()));
+        let families = |copied: MetadataImage| FamilyDigest::of(&copied, &current.image);
+        let levels =
+            current.image.features().finalized().iter().map(|(name, level)| (name.to_string(), level.to_string()));
         let mut features = BTreeMap::from_iter(levels);
-        if let Some(version) = now.image.features().metadata_version() {
+        if let Some(version) = current.image.features().metadata_version() {
             features.insert("metadata.version".to_owned(), version.to_string());
         }
         if let Some(level) = timeline.kraft_version {
             features.insert("kraft.version".to_owned(), level.to_string());
         }
-        let of_cluster =
-            now.image.config(&ConfigResource::broker(None)).and_then(|configs| configs.get("min.insync.replicas"));
+        let cluster_default =
+            current.image.config(&ConfigResource::broker(None)).and_then(|configs| configs.get("min.insync.replicas"));
         let min_in_sync =
-            if features.contains_key("eligible.leader.replicas.version") { of_cluster.cloned() } else { None };
+            if features.contains_key("eligible.leader.replicas.version") { cluster_default.cloned() } else { None };
 
         let mut events = timeline.into_events();
         if let Some(seal) = &seal {
-            let offset = now.end.end_offset.0;
+            let offset = current.end.end_offset.0;
             events.push(TimelineEvent { at_ms: seal.begun_ms, offset, what: TimelineEventKind::RollbackBegun });
             if let Some(at_ms) = seal.done_ms {
                 events.push(TimelineEvent { at_ms, offset, what: TimelineEventKind::RolledBack });
             }
         }
 
-        let roll = report_roll(&now.image, [], &RollQuestion::default());
+        let roll = report_roll(&current.image, [], &RollQuestion::default());
         let list = |is_meant: fn(RollPlace) -> bool| roll.list(is_meant).iter().map(|id| id.0).collect();
         let in_kraft_mode = list(|place| place == RollPlace::InKraftMode);
         let fenced = list(|place| place == RollPlace::FencedInKraftMode);
@@ -140,13 +143,13 @@ impl MigrationAccount {
             is_kafkas: is_kafkas || is_handed_over(data_dir),
             features,
             min_in_sync,
-            log_end_offset: now.end.end_offset.0,
+            log_end_offset: current.end.end_offset.0,
             families: copied.map(families).unwrap_or_default(),
         };
-        Ok((account, now.image))
+        Ok((account, current.image))
     }
 
-    /// When something happened last, in milliseconds since 1970, if the log still has it.
+    /// The time of the last event that `is_meant` accepts, in milliseconds since 1970, if the log still has one.
     pub fn find_last_event_ms(&self, is_meant: impl Fn(TimelineEventKind) -> bool) -> Option<i64> {
         self.events.iter().rfind(|event| is_meant(event.what)).map(|event| event.at_ms)
     }

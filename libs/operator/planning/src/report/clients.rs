@@ -33,7 +33,8 @@ pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
     }
 }
 
-/// The roll calls among the entries of an audit log. One is due if the migration `is_finalized`.
+/// Renders the roll calls among the entries of an audit log. If the migration `is_finalized` and there is none, it says
+/// why.
 pub(super) fn render_roll_calls(entries: &[AuditEntry], is_finalized: bool) -> Markup {
     let taken = Vec::from_iter(entries.iter().filter_map(|entry| Some((entry, entry.roll_call.as_ref()?))));
     html! {

@@ -78,9 +78,9 @@ impl MigrationReport {
         }
 
         let mut files = audit_logs.to_vec();
-        let own = audit::audit_log_path(data_dir);
-        if own.exists() {
-            files.insert(0, own);
+        let local_log = audit::audit_log_path(data_dir);
+        if local_log.exists() {
+            files.insert(0, local_log);
         }
         report.audit = audit::read(&files)?;
         report.audit_logs = files.iter().map(|file| file.display().to_string()).collect();

@@ -37,7 +37,8 @@ pub struct MigrationReport {
     pub cluster_id: String,
     /// The connect string of its ZooKeeper; `None` if it was not named.
     pub zookeeper: Option<String>,
-    /// What blocks the migration, or may surprise the operator. Of a migration that has begun, only what remains.
+    /// What blocks the migration, or may surprise the operator. Once the migration has begun, only what concerns its
+    /// remaining steps.
     pub findings: Vec<Finding>,
     /// The clients that the brokers have seen; `None` once the migration has begun.
     pub clients: Option<ClientInventory>,

@@ -19,7 +19,8 @@ pub(super) fn render_audit_log(report: &MigrationReport) -> Markup {
     }
 }
 
-/// One row for what an operator did several times in a row, such as the restarts of forty brokers.
+/// The rows of the table. Consecutive entries with the same operator, command and result share a row, such as the
+/// restarts of forty brokers.
 fn rows(entries: &[AuditEntry]) -> Vec<[String; 4]> {
     let alike = entries.chunk_by(|a, b| (&a.operator, &a.command, &a.result) == (&b.operator, &b.command, &b.result));
     let row = |alike: &[AuditEntry]| {

@@ -1,5 +1,5 @@
-//! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
-//! besides their colour. Each thing is said once, and long lists are folded away.
+//! Renders the report as a self-contained HTML page, which runs no script and fetches nothing. Marks have a shape and a
+//! word besides their colour. Each thing is said once, and long lists are folded away.
 
 use checks::{Finding, FindingGroup, FindingSubject, group_findings, summarize_subjects};
 use chrono::DateTime;
@@ -84,7 +84,7 @@ fn wrap_in_document(title: &str, body: &Markup) -> String {
     markup.into_string()
 }
 
-/// What a reader must know if this is all that is read.
+/// The headline: what someone must know who reads nothing else.
 fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
     let groups = group_findings(&report.findings);
     let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
@@ -108,7 +108,7 @@ fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -
 
 /// How far a migration is, in a sentence.
 fn progress(migration: &MigrationAccount) -> String {
-    let at = |what: fn(TimelineEventKind) -> bool| match migration.find_last_event_ms(what) {
+    let time_of = |what: fn(TimelineEventKind) -> bool| match migration.find_last_event_ms(what) {
         Some(at_ms) => format!(" {}", format_utc(at_ms, MINUTES)),
         None => " an unknown time".to_owned(),
     };
@@ -129,29 +129,29 @@ fn progress(migration: &MigrationAccount) -> String {
     match migration.stage {
         MigrationProgress::Prepared => "Prepared: nothing was copied yet.".to_owned(),
         MigrationProgress::UnderWay => {
-            format!("▶ Under way since{}. {done}{left}.", at(|what| matches!(what, TimelineEventKind::Copied(_))))
+            format!("▶ Under way since{}. {done}{left}.", time_of(|what| matches!(what, TimelineEventKind::Copied(_))))
         }
         MigrationProgress::Finished
             if migration.find_last_event_ms(|what| what == TimelineEventKind::FeaturesRaised).is_some() =>
         {
             format!(
                 "✔ Finished at{}. The cluster runs nothing but Apache Kafka. {done}{left}.",
-                at(|what| what == TimelineEventKind::FeaturesRaised)
+                time_of(|what| what == TimelineEventKind::FeaturesRaised)
             )
         }
         MigrationProgress::Finished => format!(
             "✔ Finalized at{}. ZooKeeper is no longer written to. {done}{left}.",
-            at(|what| what == TimelineEventKind::Finalized)
+            time_of(|what| what == TimelineEventKind::Finalized)
         ),
         MigrationProgress::RollingBack => {
             format!(
                 "✖ A rollback was begun at{}, and may not be finished.",
-                at(|what| what == TimelineEventKind::RollbackBegun)
+                time_of(|what| what == TimelineEventKind::RollbackBegun)
             )
         }
         MigrationProgress::RolledBack => format!(
             "↩ Rolled back at{}. The brokers have their controller in ZooKeeper again.",
-            at(|what| what == TimelineEventKind::RolledBack)
+            time_of(|what| what == TimelineEventKind::RolledBack)
         ),
     }
 }
@@ -261,7 +261,7 @@ fn render_findings(findings: &[Finding]) -> Markup {
     }
 }
 
-/// Everything that a finding only counts.
+/// The full list of the things that a finding's text only counts.
 fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>) -> Markup {
     let mut all = Vec::new();
     if subjects.len() > UNFOLDED_MAX {

@@ -123,9 +123,9 @@ pub(super) struct TimelineBuilder {
     brokers: BTreeMap<NodeId, bool>,
     /// How many records the open transaction has.
     open_transaction_records: Option<u64>,
-    /// Whether that transaction is the copy, which its last record shows.
+    /// Whether that transaction is the copy. Only its last record, the new migration state, shows that.
     is_copy: bool,
-    /// Where the copy was complete (exclusive).
+    /// The offset just after the copy's last record.
     copy_end_offset: Option<Offset>,
     /// Whether the migration is over. Later records are ordinary cluster activity.
     is_over: bool,
@@ -166,7 +166,7 @@ impl TimelineBuilder {
         self.events
     }
 
-    /// Where the copy was complete (exclusive), if the log still has it.
+    /// The offset just after the copy's last record, if the log still has the copy.
     pub(super) fn copy_end_offset(&self) -> Option<Offset> {
         self.copy_end_offset
     }
@@ -188,8 +188,9 @@ impl TimelineBuilder {
 
     fn add_record(&mut self, record: &MetadataRecord, at: TimestampMs, offset: Offset) {
         if self.is_over {
-            let is_first = self.events.last().is_some_and(|event| event.what == TimelineEventKind::Finalized);
-            if is_first && matches!(record, MetadataRecord::FeatureLevel(_)) {
+            let is_last_event_finalization =
+                self.events.last().is_some_and(|event| event.what == TimelineEventKind::Finalized);
+            if is_last_event_finalization && matches!(record, MetadataRecord::FeatureLevel(_)) {
                 self.add_event(at, offset, TimelineEventKind::FeaturesRaised);
             }
             return;

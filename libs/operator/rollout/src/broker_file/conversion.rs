@@ -1,4 +1,5 @@
-//! The file for KRaft mode. It is a new one, so an edit of the operator's own file no longer has any effect.
+//! Writes a broker's file for KRaft mode. The broker reads this new file instead of the operator's own, so this module
+//! also detects edits of the old file, which no longer have any effect.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +12,14 @@ use super::migration_block::sum_up;
 use crate::config_file::ConfigFile;
 use crate::port::BrokerState;
 
-/// After the migration this line is all that remembers the old file.
+/// Precedes the checksum of the old file's settings. After the migration, it is our only record of that file's content.
 const CHECKSUM_LINE: &str = "# The settings in that file had the checksum ";
 
 impl ConfigFile {
-    /// A file with these settings, and with the comments and the order of this one, which is at `location`.
+    /// Builds a file with `settings` that keeps this file's comments and order of lines. `location` is where this file
+    /// is.
     pub(crate) fn convert(&self, settings: &Properties, location: &str) -> Self {
-        let own = self.without_migration_block(location).unwrap_or_else(|_| self.clone());
+        let operators_file = self.without_migration_block(location).unwrap_or_else(|_| self.clone());
         let path = location.rsplit(':').next().unwrap_or(location);
         let header = format!(
             "# For KRaft mode, made from {path}, which the broker no longer reads.\n{CHECKSUM_LINE}{}\n\n",
@@ -26,7 +28,7 @@ impl ConfigFile {
 
         let mut text = header.clone();
         let mut added = settings.clone();
-        for (key, entry) in split_entries(&own) {
+        for (key, entry) in split_entries(&operators_file) {
             match key.as_deref().map(|key| (key, settings.get(key))) {
                 None => text += &entry,
                 Some((key, value)) if Properties::parse(&entry).is_ok_and(|parsed| parsed.get(key) == value) => {
@@ -39,19 +41,22 @@ impl ConfigFile {
         }
 
         let converted = Self(text).with_lines(&format!("# Added or changed for KRaft mode:\n{}", added.text()));
-        // The lines were found by a simpler rule than Java's, so Java's has the last word.
+        // `split_entries` is simpler than Java's parser, so verify the result. If it is wrong, write the bare settings
+        // instead.
         if converted.parse().is_ok_and(|parsed| parsed == *settings) {
             return converted;
         }
         Self(header + &settings.text())
     }
 
+    /// The checksum of the parsed settings, so that comments, formatting and our migration block do not affect it.
     fn sum_up_settings(&self) -> String {
         sum_up(&self.without_migration_block("").and_then(|own| own.parse()).unwrap_or_default().text())
     }
 }
 
-/// The objection to edits of the operator's file that the file for KRaft mode lacks. Values are never shown.
+/// Returns a failure if the operator has edited the old file, which the broker no longer reads, without making the same
+/// edit in the file for KRaft mode. It names the keys but never their values, which may be passwords.
 pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
     let BrokerState { location, file, zookeeper_file, kraft_file, .. } = state;
     let unused = state.unused_file.as_ref()?;
@@ -78,7 +83,8 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
     Some(Failure::blocked(what).with_code(MessageCode::EditIgnored).next(remedy))
 }
 
-/// The keys that differ between the two files, with commas. `None` unless the checksum in `in_use` shows that `unused` was edited.
+/// The keys that differ between the two files, separated by commas. Returns `None` unless the checksum in `in_use`
+/// shows that `unused` was edited.
 fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<String> {
     let checksum = in_use.0.lines().find_map(|line| line.strip_prefix(CHECKSUM_LINE))?;
     if checksum == unused.sum_up_settings() {
@@ -86,32 +92,42 @@ fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<St
     }
 
     let old = unused.parse().unwrap_or_default();
-    let now = in_use.parse().unwrap_or_default();
+    let current = in_use.parse().unwrap_or_default();
     let is_converted = |key: &str| key.starts_with("zookeeper.") || in_use.0.contains(&format!("\n# {key} is "));
-    let keys = old.keys().filter(|key| old.get(key) != now.get(key) && !is_converted(key));
+    let keys = old.keys().filter(|key| old.get(key) != current.get(key) && !is_converted(key));
     Some(Vec::from_iter(keys).join(", "))
 }
 
-/// The keys that have changed from `before` to `edited`, and not from `written` to `now`, with commas.
-fn list_edits_by_copies(before: &ConfigFile, edited: &ConfigFile, written: &ConfigFile, now: &ConfigFile) -> String {
+/// The keys, separated by commas, that were edited in the old file but not in the file for KRaft mode.
+///
+/// `before` and `edited` are the old file before the restart and now. `written` and `current` are the file for KRaft
+/// mode as we wrote it and now.
+fn list_edits_by_copies(
+    before: &ConfigFile,
+    edited: &ConfigFile,
+    written: &ConfigFile,
+    current: &ConfigFile,
+) -> String {
     let before = parse_own_settings(before);
     let edited = parse_own_settings(edited);
     let written = written.parse().unwrap_or_default();
-    let now = now.parse().unwrap_or_default();
+    let current = current.parse().unwrap_or_default();
 
     let is_ignored = |key: &&str| {
         let is_only_for_zookeeper =
             key.starts_with("zookeeper.") || before.get(key).is_some() && written.get(key).is_none();
-        // A setting that KRaft mode spells differently can't have the same value, so any edit of it counts.
-        let is_repeated =
-            now.get(key) == edited.get(key) || before.get(key) != written.get(key) && now.get(key) != written.get(key);
+        let has_same_value = current.get(key) == edited.get(key);
+        // If the conversion has changed a setting, its values in the two files can't be compared. Then any edit of it
+        // in the file for KRaft mode counts as the same edit.
+        let is_converted_and_edited = before.get(key) != written.get(key) && current.get(key) != written.get(key);
+        let is_repeated = has_same_value || is_converted_and_edited;
         edited.get(key) != before.get(key) && !is_only_for_zookeeper && !is_repeated
     };
     let keys = BTreeSet::from_iter(before.keys().chain(edited.keys()).filter(is_ignored));
     Vec::from_iter(keys).join(", ")
 }
 
-/// A migration block that was edited counts as the operator's own.
+/// Parses a file without our migration block. If the block was edited, it is kept, as part of the operator's settings.
 fn parse_own_settings(file: &ConfigFile) -> Properties {
     let own = file.without_migration_block("").unwrap_or_else(|_| file.clone());
     own.parse().unwrap_or_default()

@@ -1,11 +1,11 @@
-//! The file with which a broker returns to ZooKeeper mode: the operator's own, with every edit of the file for KRaft
-//! mode.
+//! Derives the file with which a broker returns to ZooKeeper mode. That is the operator's old file, plus every edit
+//! that the operator has since made in the file for KRaft mode.
 //!
 //! An edit is a key whose value in the broker's file is no longer the one that we wrote.
 //!
 //! | the old file has | the edit is |
 //! | --- | --- |
-//! | the edited value | there already |
+//! | the edited value | already in place |
 //! | what we wrote, and the key is not only for KRaft mode | carried back |
 //! | anything else | refused, because only the operator knows what it means on ZooKeeper |
 
@@ -17,7 +17,7 @@ use kafka_config::Properties;
 use crate::config_file::ConfigFile;
 use crate::port::{BrokerState, UnusedFile};
 
-/// The beginnings of keys that a broker on ZooKeeper refuses, or that have another meaning there.
+/// The prefixes of keys that a broker in ZooKeeper mode rejects, or that have another meaning in that mode.
 const ONLY_IN_KRAFT_MODE: [&str; 6] = [
     "process.roles",
     "node.id",
@@ -27,7 +27,7 @@ const ONLY_IN_KRAFT_MODE: [&str; 6] = [
     "early.start.listeners",
 ];
 
-/// A broker's file for the way back.
+/// The file that a broker gets in a rollback.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ReturnedFile {
     pub(crate) file: ConfigFile,
@@ -35,6 +35,8 @@ pub(crate) struct ReturnedFile {
     pub(crate) carried: Vec<String>,
 }
 
+/// Derives a broker's file for a rollback, by the rules at the top of this module.
+///
 /// # Errors
 /// Blocked: an edit can't be carried back, or the old file is not known.
 pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, Failure> {
@@ -43,10 +45,10 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
         Some(UnusedFile { location, file }) => (location, file),
         None => (location, file),
     };
-    let now = file.parse().map_err(|failure| failure.while_doing(format!("{location} can't be read")))?;
+    let current = file.parse().map_err(|failure| failure.while_doing(format!("{location} can't be read")))?;
 
     let names_zookeeper = |file: &ConfigFile| file.has_setting("zookeeper.connect", |_| true);
-    // The command line may name ZooKeeper instead.
+    // A file that never had `zookeeper.connect` is fine, because the broker's command line may set it instead.
     let must_name_zookeeper = old_file.0.is_empty() || state.zookeeper_file.as_ref().is_some_and(names_zookeeper);
     if old_file.is_for_kraft_mode() || must_name_zookeeper && !names_zookeeper(old_file) {
         let mut failure = Failure::blocked(format!("{own} is missing, or is not for ZooKeeper mode"));
@@ -73,8 +75,8 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
     let written = written_file.parse()?;
     let edited: BTreeSet<_> = written
         .keys()
-        .chain(now.keys())
-        .filter(|key| now.get(key) != written.get(key) && now.get(key) != old.get(key))
+        .chain(current.keys())
+        .filter(|key| current.get(key) != written.get(key) && current.get(key) != old.get(key))
         .collect();
     let is_portable = |key: &&str| {
         old.get(key) == written.get(key) && !ONLY_IN_KRAFT_MODE.iter().any(|prefix| key.starts_with(prefix))
@@ -82,10 +84,10 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
     let (carried, mut refused): (Vec<_>, Vec<_>) = edited.into_iter().partition(is_portable);
     let returned = apply_edits(old_file, written_file, file, &carried);
 
-    // The lines were found by a simpler rule than Java's, so Java's has the last word.
+    // `split_entries` is simpler than Java's parser, so verify that the result has exactly the expected settings.
     let result = returned.parse()?;
-    let expected = |key: &str| if carried.contains(&key) { now.get(key) } else { old.get(key) };
-    if result.keys().chain(old.keys()).chain(now.keys()).any(|key| result.get(key) != expected(key)) {
+    let expected = |key: &str| if carried.contains(&key) { current.get(key) } else { old.get(key) };
+    if result.keys().chain(old.keys()).chain(current.keys()).any(|key| result.get(key) != expected(key)) {
         refused.extend(&carried);
     }
     if !refused.is_empty() {
@@ -99,7 +101,7 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
     Ok(ReturnedFile { file: returned, carried: carried.into_iter().map(str::to_owned).collect() })
 }
 
-/// Each comment, empty line and setting of a file, with its key if it is a setting.
+/// Splits a file into its comments, empty lines and settings. A setting comes with its key and its continuation lines.
 pub(super) fn split_entries(file: &ConfigFile) -> Vec<(Option<String>, String)> {
     let mut entries = Vec::<String>::new();
     let mut is_continued = false;
@@ -116,15 +118,15 @@ pub(super) fn split_entries(file: &ConfigFile) -> Vec<(Option<String>, String)> 
     entries.into_iter().map(|entry| (find_key(&entry), entry)).collect()
 }
 
-/// Takes these keys out of `old`, and appends the operator's own lines for them, together with any new comments.
-fn apply_edits(old: &ConfigFile, written: &ConfigFile, now: &ConfigFile, keys: &[&str]) -> ConfigFile {
+/// Removes `keys` from `old`, and appends the lines that `current` has for them, together with any new comments.
+fn apply_edits(old: &ConfigFile, written: &ConfigFile, current: &ConfigFile, keys: &[&str]) -> ConfigFile {
     let is_edited = |key: &Option<String>| key.as_deref().is_some_and(|key| keys.contains(&key));
     let is_new =
         |text: &str| !text.is_empty() && !written.0.lines().chain(old.0.lines()).any(|line| line.trim() == text);
     let kept =
         ConfigFile(split_entries(old).into_iter().filter(|(key, _)| !is_edited(key)).map(|(_, entry)| entry).collect());
     let added =
-        split_entries(now).into_iter().filter(|(key, text)| is_edited(key) || key.is_none() && is_new(text.trim()));
+        split_entries(current).into_iter().filter(|(key, text)| is_edited(key) || key.is_none() && is_new(text.trim()));
     match added.map(|(_, text)| text).collect::<String>().trim_end_matches('\n') {
         "" => kept,
         lines => kept.with_lines(&format!("{lines}\n")),

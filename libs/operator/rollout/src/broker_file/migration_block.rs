@@ -1,5 +1,5 @@
-//! The settings for migration mode, as a block at the end of a broker's file. The last line for a key counts, so the
-//! operator's own lines stay as they are, and going back is deleting the block.
+//! The settings for migration mode, as a block at the end of a broker's file. In a properties file the last line for a
+//! key wins, so the operator's own lines can stay as they are, and a rollback only has to delete the block.
 
 use diagnostics::Failure;
 use kafka_config::Properties;
@@ -12,8 +12,8 @@ const ENABLE: &str = "zookeeper.metadata.migration.enable";
 const FIRST_LINE: &str = "# Migration settings. A rollback removes these lines, so put your own changes below them.\n";
 const LAST_LINE: &str = "# End of the migration settings, checksum ";
 
-/// What broker `id` needs beside its `old` settings: the flag, and those of its settings for KRaft mode that lead to
-/// the controllers.
+/// The settings that broker `id` needs in migration mode, in addition to its `old` ones: the flag that enables the
+/// migration, and those settings from `in_kraft_mode` that tell it how to reach the controllers.
 pub fn select_migration_settings(id: NodeId, old: &Properties, in_kraft_mode: &Properties) -> Properties {
     let listener =
         format!("listener.name.{}.", in_kraft_mode.get("controller.listener.names").unwrap_or_default().to_lowercase());
@@ -31,11 +31,12 @@ pub fn select_migration_settings(id: NodeId, old: &Properties, in_kraft_mode: &P
     }
 }
 
+/// The CRC-32C checksum of `lines`, in hexadecimal.
 pub(super) fn sum_up(lines: &str) -> String {
     format!("{:08x}", crc32c::crc32c(lines.as_bytes()))
 }
 
-/// Drops the empty line that came with the block.
+/// Joins the text before and after the block, without the empty line that was added together with the block.
 fn join_around_block(before: &str, after: &str) -> ConfigFile {
     let before = before.strip_suffix("\n\n").filter(|rest| after.is_empty() || rest.ends_with('\n')).unwrap_or(before);
     ConfigFile(format!("{before}{after}"))
@@ -65,8 +66,10 @@ impl ConfigFile {
         join_around_block(before, after)
     }
 
+    /// The file without our migration settings.
+    ///
     /// # Errors
-    /// The block was edited. `location` names the file.
+    /// The operator has edited the block. `location` names the file in the message.
     pub(crate) fn without_migration_block(&self, location: &str) -> Result<Self, Failure> {
         let Some((before, rest)) = self.0.split_once(FIRST_LINE) else { return Ok(self.clone()) };
         if let Some((lines, last_line)) = rest.split_once(LAST_LINE) {

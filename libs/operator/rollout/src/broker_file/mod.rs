@@ -1,4 +1,4 @@
-//! What the stages do to a broker's configuration file. Pure.
+//! How the stages change a broker's configuration file. These functions do no IO.
 
 mod conversion;
 mod edits;

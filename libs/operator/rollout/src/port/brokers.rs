@@ -1,4 +1,4 @@
-//! Where brokers run.
+//! The port to the machines or pods on which the brokers run.
 
 use std::collections::BTreeSet;
 
@@ -20,17 +20,17 @@ pub struct BrokerState {
     pub location: String,
     /// The file that its next start will read.
     pub file: ConfigFile,
-    /// The operator's own file, while `file` is the one that we have put elsewhere.
+    /// The operator's own file, if the broker has been pointed at a file of ours instead.
     pub unused_file: Option<UnusedFile>,
     /// Where the two copies below are, for messages.
     pub copies: String,
-    /// The file that it had in ZooKeeper mode. It is kept from before the stop for KRaft mode until the broker is back
-    /// on ZooKeeper.
+    /// A copy of the file that the broker had in ZooKeeper mode. It is made before the broker is stopped for KRaft
+    /// mode, and kept until the broker is back on ZooKeeper.
     pub zookeeper_file: Option<ConfigFile>,
-    /// Its file for KRaft mode as we wrote it. It is kept from after the stop for KRaft mode until after the stop for
-    /// the way back.
+    /// A copy of the file for KRaft mode, as we wrote it. It exists from the time that the broker has stopped for KRaft
+    /// mode until it has stopped for a rollback.
     pub kraft_file: Option<ConfigFile>,
-    /// Whether the copy of its file from before the migration settings is there.
+    /// Whether there is a copy of its file from before the migration settings were added.
     pub has_original_file: bool,
     /// Whether the agent or temporary files are there.
     pub has_leftovers: bool,
@@ -38,16 +38,17 @@ pub struct BrokerState {
     pub is_running: bool,
     /// Whether a switch of this run or of another one is running on the machine.
     pub is_switching: bool,
-    /// Whether its service manager has given up on it, or keeps starting it in vain.
+    /// Whether its service manager has given up on it, or keeps restarting it without success.
     pub has_failed: bool,
     /// The end of its output, if it has failed or does not run, and that is known.
     pub journal: Option<String>,
     /// Why its service would not keep it in KRaft mode without ZooKeeper, and the remedy.
     pub service_fault: Option<Failure>,
-    /// What the operator has changed since the end of the migration without an effect, and the remedy. It blocks nothing.
+    /// A change that the operator has made since the migration ended, and that has no effect, with the remedy. It
+    /// blocks nothing.
     pub ignored_change: Option<Failure>,
-    /// What its process had on ZooKeeper and lacks in KRaft mode, such as "the port 7071". One that is starting lacks
-    /// much.
+    /// What its process had in ZooKeeper mode and lacks in KRaft mode, such as "the port 7071". The list is
+    /// misleadingly long while the broker is still starting.
     pub losses: Vec<String>,
 }
 
@@ -83,7 +84,7 @@ pub struct KraftConfig {
     pub min_in_sync: Option<usize>,
     /// What the operator should know, in sentences.
     pub remarks: Vec<String>,
-    /// What its checks have read of its clients, if it runs on ZooKeeper.
+    /// The client metrics and log entries that were read during the checks, if the broker runs in ZooKeeper mode.
     pub clients: Option<ClientReading>,
 }
 
@@ -92,13 +93,14 @@ pub struct KraftConfig {
 pub enum SwitchTarget {
     /// The same release on ZooKeeper, with migration settings.
     MigrationMode,
-    /// The same release on ZooKeeper, without them.
+    /// The same release on ZooKeeper, without migration settings.
     PlainMode,
     /// The new release in KRaft mode.
     KraftMode {
         /// Whether it needs the Java agent.
         with_agent: bool,
-        /// If one of these lacks its topic's id after the stop, the broker stays down, with its old file.
+        /// If one of these replicas has no topic id on disk after the stop, the broker stays down and keeps its old
+        /// file.
         replicas_to_check: BTreeSet<String>,
     },
     /// The release that it had before KRaft mode, and no copy of the metadata log.
@@ -124,14 +126,14 @@ pub struct SwitchOrder {
     pub target: SwitchTarget,
     /// The file from which `new_file` was derived.
     pub expected_file: ConfigFile,
-    /// The operator's own file at that time, if that was another one.
+    /// The operator's own file at that time, if the broker was reading a different one.
     pub expected_unused_file: Option<ConfigFile>,
-    /// The file that it gets. If that is the expected one, no copy is made or replaced.
+    /// The file that the broker gets. If it equals `expected_file`, no copy is made or replaced.
     pub new_file: ConfigFile,
 }
 
 impl SwitchOrder {
-    /// An order that holds for as long as the files are as in `state`.
+    /// Creates an order that is valid for as long as the files are as in `state`.
     pub fn new(target: SwitchTarget, state: &BrokerState, new_file: ConfigFile) -> Self {
         Self {
             target,
@@ -141,7 +143,7 @@ impl SwitchOrder {
         }
     }
 
-    /// Whether `new_file` differs from what is in its place. The operator's file is not touched otherwise.
+    /// Whether `new_file` differs from the file that it replaces. If not, the operator's file is left untouched.
     pub fn writes_file(&self) -> bool {
         let replaced = match &self.expected_unused_file {
             Some(own_file) if self.target == SwitchTarget::ZooKeeperMode => own_file,
@@ -151,7 +153,7 @@ impl SwitchOrder {
     }
 }
 
-/// What came of a switch that has reached its machine.
+/// The outcome of a switch that has reached the broker's machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SwitchOutcome {
     /// The broker was launched with its new file.
@@ -168,9 +170,9 @@ pub trait PreparedSwitch {
     /// Writes every file under another name, stops the broker, renames the files, and launches the broker. Once the
     /// stop has begun, it goes on even if this process ends.
     ///
-    /// The broker is not stopped if another switch is at work, its file is not the expected one, a file can't be
+    /// The broker is not stopped if another switch is in progress, its file is not the expected one, a file can't be
     /// written, or the switch arrives after `stop_by`, when the permit may have expired. If its file is edited during
-    /// the stop, it is started as it was.
+    /// the stop, the switch is abandoned, and the broker is started again with its previous release.
     ///
     /// # Errors
     /// The machine has not answered, so the switch may still begin, until `stop_by`.
@@ -198,14 +200,14 @@ pub trait BrokerServers {
     /// The settings that a broker needs beside its own for migration mode. Changes nothing.
     async fn derive_migration_settings(&self, id: NodeId) -> Result<Properties, Failure>;
 
-    /// The only broker that can change its mode now, if the servers dictate an order, as a StatefulSet does. One that has the new mode
-    /// already can always be started again.
+    /// The only broker that can change its mode now, if the servers dictate an order, as a StatefulSet does. A broker
+    /// that is already in the new mode can always be started again.
     async fn find_next_in_line(&self, _: RollDirection) -> Result<Option<NodeId>, Failure> {
         Ok(None)
     }
 
-    /// Does what takes long and needs no permit, such as building the agent. The broker and its next start stay as they
-    /// are.
+    /// Does the slow work that needs no permit, such as building the agent. This affects neither the running broker nor
+    /// its next start.
     async fn prepare_switch<'a>(
         &'a self,
         id: NodeId,
@@ -216,14 +218,14 @@ pub trait BrokerServers {
     /// switched](BrokerState::is_switched).
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure>;
 
-    /// Refuses while the operator's source for all servers, such as a chart, would start brokers on ZooKeeper again. What applies to one
-    /// machine is in [`BrokerState::service_fault`].
+    /// Fails while the source from which the operator deploys all servers, such as a Helm chart, would start the
+    /// brokers in ZooKeeper mode again. Faults of a single machine are in [`BrokerState::service_fault`] instead.
     async fn check_source(&self) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// Has the old release refuse the data of a broker in KRaft mode, in case that is ever started by mistake. A switch
-    /// to ZooKeeper mode undoes this.
+    /// Makes the old release refuse the data of a broker in KRaft mode, in case that release is ever started by
+    /// mistake. A switch to ZooKeeper mode undoes this.
     async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure>;
 
     /// Removes what only the migration has needed, and keeps the operator's old file. Returns what the operator should

@@ -7,14 +7,14 @@ use checks::ClientSoftware;
 use diagnostics::MissingFact;
 use serde::{Deserialize, Serialize};
 
-/// The kind of a failed login or TLS handshake. Other kinds are a request with a version, as in `Produce.v2`, or with an error,
-/// as in `Produce.INVALID_RECORD`.
+/// The key under which failed logins and TLS handshakes are counted. The other kinds of error are named after a request
+/// and its version, as in `Produce.v2`, or a request and its error, as in `Produce.INVALID_RECORD`.
 pub const FAILED_LOGIN: &str = "login";
 
 /// What one process of a broker has recorded of its clients since its start.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ClientReading {
-    /// A text that differs for each process of that broker.
+    /// Identifies the broker's process, and changes with each restart.
     pub process: String,
     /// Its metrics.
     pub counters: Result<ClientCounters, MissingFact>,
@@ -27,14 +27,14 @@ pub struct ClientReading {
 pub struct ClientCounters {
     /// How long it has run.
     pub uptime: Duration,
-    /// Its version of Kafka, such as `3.9.2`; empty if it does not say.
+    /// Its version of Kafka, such as `3.9.2`; empty if the metrics don't have it.
     pub release: String,
     /// The errors in its responses, and its failed logins, by kind.
     pub errors: BTreeMap<String, ErrorCount>,
     /// The listeners at which a login has failed.
     pub listeners_with_failed_logins: BTreeSet<String>,
-    /// The software that has connected, with the connections that it has now. A client names itself before it logs in, so
-    /// one that was refused is here too.
+    /// Each client software that has connected, with its current number of connections. A client sends the name of its
+    /// software before it logs in, so clients that were refused are listed too.
     pub connections: Vec<(ClientSoftware, u64)>,
 }
 
@@ -45,7 +45,7 @@ pub struct ErrorCount {
     pub count: u64,
     /// Their number per second in about the last minute; 0 during the broker's first seconds.
     pub minute_rate: f64,
-    /// The same as an average that decays by the factor e in 15 minutes; 0 for logins.
+    /// Their number per second, as a moving average that decays by a factor of e in 15 minutes; 0 for logins.
     pub quarter_hour_rate: f64,
 }
 
@@ -73,9 +73,11 @@ pub struct RefusedClient {
 }
 
 impl RefusedClient {
-    /// What tells it from other clients: its user, because an address may change, or else the address. A load balancer's health
-    /// check has the address of all clients behind it, so a failed handshake is told from a failed login. The result has no comma,
-    /// because that would end an acceptance.
+    /// The name by which an operator accepts this client's refusals: its user, or, since addresses may change, its
+    /// address only if it has no user.
+    ///
+    /// A failed handshake gets a name of its own, because a load balancer's health check has the same address as all
+    /// the clients behind it. The result has no comma, because commas separate the items of `--accept`.
     pub fn identify(&self) -> String {
         if self.is_in_handshake {
             return format!("{}/handshake", self.address);

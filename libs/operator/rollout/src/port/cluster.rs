@@ -1,4 +1,4 @@
-//! What ZooKeeper and the brokers say without our controllers.
+//! The port that reads ZooKeeper and the brokers directly, without our controllers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +18,19 @@ pub struct ZooKeeperState {
     pub registered: BTreeSet<NodeId>,
 }
 
-/// Whether a cluster under its own controller can have a broker restarted.
+/// Whether it is safe to restart a broker while one of the brokers is the controller.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZooKeeperHealth {
     /// The brokers that are in `/brokers/ids`, or have replicas.
     pub brokers: BTreeMap<NodeId, BrokerHealth>,
     /// Why a restart could take a partition offline now.
     pub obstacles: Vec<HealthObstacle>,
-    /// The topics that can't be written during a restart however long we wait, unless that is accepted.
+    /// The topics that would refuse writes during a restart, however long we wait, unless the operator has accepted
+    /// that.
     pub too_few_replicas: Vec<FindingSummary>,
 }
 
-/// The state of one broker in a cluster under its own controller.
+/// The state of one broker while one of the brokers is the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BrokerHealth {
     /// It has replicas, and is not in `/brokers/ids`.
@@ -63,7 +64,8 @@ pub struct CheckOutcome {
 /// Reads the cluster. Each method fails if ZooKeeper can't be reached, or has another cluster.
 #[async_trait(?Send)]
 pub trait ClusterInspector {
-    /// Its cost does not grow with the number of partitions.
+    /// Reads who is the controller, and which brokers are registered. The cost does not grow with the number of
+    /// partitions.
     async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure>;
 
     /// Reads all metadata, and asks each broker.
@@ -72,9 +74,10 @@ pub trait ClusterInspector {
     /// Applies every rule.
     async fn check(&self) -> Result<CheckOutcome, Failure>;
 
-    /// Saves ZooKeeper's metadata in the operator's folder, and returns the path within that.
+    /// Saves ZooKeeper's metadata in the operator's folder, and returns its path relative to that folder.
     async fn save_backup(&self) -> Result<String, Failure>;
 
-    /// The same for the files that stay on the machines, and a page about them. This needs no ZooKeeper.
+    /// Saves copies of the files that stay on the machines, and a page about them, in the operator's folder. Returns
+    /// the path relative to that folder. This does not need ZooKeeper.
     async fn save_installation(&self) -> Result<String, Failure>;
 }

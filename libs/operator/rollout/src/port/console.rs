@@ -19,10 +19,11 @@ pub trait OperatorConsole {
     /// Prints a line.
     fn print(&self, line: &str);
 
-    /// Prints a line after the time of day.
+    /// Prints a line, with the time of day in front.
     fn print_event(&self, line: &str);
 
-    /// Names an event or a warning for a program, with a code of `docs/reference/codes.md`. By default no program listens.
+    /// Reports an event or a warning to a calling program, by its code in `docs/reference/codes.md`. The default does
+    /// nothing.
     fn announce(&self, _code: &str) {}
 
     /// Asks a question, and fails with `not_done` unless the answer is yes.
@@ -34,12 +35,13 @@ pub trait OperatorConsole {
     /// Writes the report into the operator's folder, and returns the file's name.
     fn save_report(&self, page: &str) -> Result<String, Failure>;
 
-    /// Keeps those lines of the controllers' audit logs that the operator's folder lacks.
+    /// Adds these lines of the controllers' audit logs to the copy in the operator's folder, unless it already has
+    /// them.
     fn save_audit_log(&self, lines: &[u8]) -> Result<(), Failure>;
 
-    /// Keeps a record about the clients in the operator's folder, in place of the one with that name.
+    /// Saves a record about the clients in the operator's folder, replacing any record with the same name.
     fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure>;
 
-    /// Such a record, if it is there.
+    /// Reads a record that [`Self::save_client_record`] has saved, if it exists.
     fn read_client_record(&self, name: &str) -> Option<Vec<u8>>;
 }

@@ -1,4 +1,4 @@
-//! Where controllers run: first ours, then Kafka's.
+//! The port to the machines on which the controllers run: first ours, then Kafka's.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,7 +33,7 @@ pub enum DataDirState {
 }
 
 impl DataDirState {
-    /// Whether our controller has left it to Kafka's.
+    /// Whether our controller has handed the directory over to Kafka's controller.
     pub fn is_handed_over(self) -> bool {
         matches!(self, Self::HandedOver | Self::KafkaStopped | Self::KafkaStarted | Self::KafkaInCharge)
     }
@@ -120,12 +120,12 @@ pub trait ControllerServers {
     /// Fails if Kafka's controller would not work there.
     async fn check_kafka(&self, id: NodeId) -> Result<(), Failure>;
 
-    /// Sets up Kafka's controller for a cluster of this size, so that it starts as soon as ours has left the directory,
-    /// after a boot too.
+    /// Sets up Kafka's controller for a cluster of this size, so that it starts as soon as our controller has handed
+    /// the directory over, even after a reboot.
     async fn prepare_kafka(&self, id: NodeId, partitions: u64) -> Result<(), Failure>;
 
-    /// Starts Kafka's controller as soon as ours has left the directory, even if this process has ended by then.
-    /// Returns whether that happened `within` this time.
+    /// Starts Kafka's controller as soon as our controller has handed the directory over, even if this process has
+    /// ended by then. Returns whether that happened `within` this time.
     async fn start_kafka(&self, id: NodeId, within: Duration) -> Result<bool, Failure>;
 
     /// Starts Kafka's controller on an empty directory.
@@ -135,7 +135,7 @@ pub trait ControllerServers {
     /// Kafka's controllers on the other machines have a leader.
     async fn hand_over_left_behind(&self, id: NodeId) -> Result<(), Failure>;
 
-    /// Waits until Kafka's controllers lead, and every partition has a leader that had one before.
+    /// Waits until Kafka's controllers have a leader, and every partition that had a leader before has one again.
     async fn confirm_hand_over(&self, id: NodeId) -> Result<HandOverOutcome, Failure>;
 
     /// The brokers, as the log of Kafka's controller has them. It needs our program and the files that were set aside.
@@ -148,10 +148,10 @@ pub trait ControllerServers {
     /// know.
     async fn complete_rollback(&self, id: NodeId) -> Result<Vec<String>, Failure>;
 
-    /// Who has asked this controller for what, as lines of JSON.
+    /// Reads the record of who has asked this controller for what, as lines of JSON.
     async fn read_audit_log(&self, id: NodeId) -> Result<Vec<u8>, Failure>;
 
-    /// The report on the log there, as HTML, for a cluster of this name.
+    /// Renders the report on the metadata log of that machine as HTML. `name` is what the report calls the cluster.
     async fn make_report(&self, id: NodeId, audit_log: &[u8], name: &str) -> Result<String, Failure>;
 
     /// Removes all that Kafka's controller does not need. Refused unless the directory is Kafka's.

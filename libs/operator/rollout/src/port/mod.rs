@@ -1,9 +1,9 @@
-//! What the stages need from the world. systemd and the operator's own commands stand behind the same two traits for
-//! servers.
+//! The traits through which the stages reach the outside world. The two traits for servers are the same whether systemd
+//! or the operator's own commands start them.
 //!
-//! Every call can be repeated. One that fails, or whose future is dropped, may have taken effect all the same, so the
-//! stages look again instead of remembering. An implementation need not watch the time: `timed` gives each call its
-//! deadline.
+//! Every call can be repeated. A call that fails, or whose future is dropped, may still have taken effect, so the
+//! stages read the state again instead of remembering it. An implementation needs no timeouts, because `timed` gives
+//! each call its deadline.
 //!
 //! With restarts by the operator, a call that would change a machine fails with
 //! [`AwaitsOperator`](diagnostics::ExitStatus::AwaitsOperator) for as long as there is something to do there.

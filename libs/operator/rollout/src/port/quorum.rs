@@ -11,7 +11,7 @@ use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
-/// What came of giving the controller role back.
+/// The outcome of giving the controller role back to the brokers.
 #[derive(Debug, Clone, Default)]
 pub struct RoleReturn {
     /// What the operator should know or do, a line each.
@@ -26,16 +26,17 @@ pub trait ActiveController {
     /// Checks a takeover, and writes nothing.
     async fn check_takeover(&self) -> Result<TakeoverReport, Failure>;
 
-    /// Takes the brokers over, and waits until they have shown that they work, or have their own controller again.
+    /// Takes the controller role, and waits until the brokers have shown that they work with our controllers, or have
+    /// been given the role back.
     async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure>;
 
-    /// How far the restarts are.
+    /// Reports the progress of the rolling restart, and its obstacles.
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure>;
 
     /// Notes a broker's listeners and end offsets, to compare them after its restart.
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure>;
 
-    /// Asks for a permit for the brokers of the question.
+    /// Asks for a permit to restart the brokers in `question.among`.
     async fn allow_restart(&self, question: &RollQuestion, holder: &str, valid_for: Duration) -> Result<(), Failure>;
 
     /// Asks for a permit before the takeover, which only keeps other operators out.
@@ -47,7 +48,7 @@ pub trait ActiveController {
     /// Ends the permits of `holder`.
     async fn return_permits(&self, holder: &str) -> Result<(), Failure>;
 
-    /// Records where the cluster is going.
+    /// Records whether the cluster is being migrated or rolled back.
     async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure>;
 
     /// Unregisters a broker that neither runs nor has replicas.
@@ -65,7 +66,7 @@ pub trait ActiveController {
     /// Finalizes the migration.
     async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure>;
 
-    /// Has all controllers leave their directories to Kafka's, and stop.
+    /// Makes all our controllers hand their directories over to Kafka's controllers, and stop.
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure>;
 
     /// Gives the controller role back to the brokers, after which the controllers stop.

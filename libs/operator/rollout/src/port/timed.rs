@@ -1,4 +1,4 @@
-//! The only way from a stage to a port, so that no call waits for ever, or in silence.
+//! Wraps every call from a stage to a port, so that no call waits forever, and a long wait is reported to the operator.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -31,12 +31,13 @@ impl<'a, P: ?Sized> TimedPort<'a, P> {
         Self { port, console, slots: Semaphore::new(Semaphore::MAX_PERMITS) }
     }
 
-    /// Has further calls wait for their turn, which does not count towards their deadline.
+    /// Limits the number of concurrent calls. The time that a call waits for its turn does not count towards its
+    /// deadline.
     pub(crate) fn with_calls_max(self, count: usize) -> Self {
         Self { slots: Semaphore::new(count), ..self }
     }
 
-    /// For the methods that reach no other machine.
+    /// Calls a method that contacts no other machine, and so needs no deadline.
     pub(crate) fn call_locally<T>(&self, call: impl FnOnce(&P) -> T) -> T {
         call(self.port)
     }
@@ -44,7 +45,7 @@ impl<'a, P: ?Sized> TimedPort<'a, P> {
     /// Makes a call. `what` names it as a noun, such as "the start of controller 3000".
     ///
     /// # Errors
-    /// The call's own, or it has not ended within `limit`.
+    /// The call fails, or has not ended within `limit`.
     pub(crate) async fn call<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         what: impl Display,

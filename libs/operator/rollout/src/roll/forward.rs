@@ -1,4 +1,4 @@
-//! The next step of a roll into KRaft mode, from what the active controller reports. Pure.
+//! Chooses the next step of a roll into KRaft mode, from what the active controller reports. It does no IO.
 
 use std::collections::BTreeSet;
 
@@ -9,32 +9,33 @@ use metadata_core::id::NodeId;
 use super::readiness::list_unmet_conditions;
 use super::{RollStep, WaitReason};
 
-/// The next step. `restarted` are the brokers that this roll has restarted, and that are not back yet. After an
-/// interrupt it waits for them, unless another broker is down, without which they can't get in sync.
+/// Chooses the next step. `restarted` are the brokers that this roll has restarted, and that are not back yet. After an
+/// interrupt the roll still waits for them, unless another broker is down too, because they can't get in sync without
+/// it.
 ///
 /// # Errors
-/// One of them is unknown, a restart has lost messages, several brokers have vanished, or clients are held up.
+/// A restarted broker is unknown, a restart has lost messages, several brokers have vanished, or clients are held up.
 pub(crate) fn decide_next_step(
     roll: &RollReport,
     question: &RollQuestion,
     restarted: &BTreeSet<NodeId>,
     is_interrupted: bool,
 ) -> Result<RollStep, Failure> {
-    let among =
+    let keep_selected =
         |ids: BTreeSet<NodeId>| -> BTreeSet<NodeId> { ids.into_iter().filter(|id| question.is_about(*id)).collect() };
-    let away = &among(roll.list(RollPlace::is_away)) - restarted;
+    let away = &keep_selected(roll.list(RollPlace::is_away)) - restarted;
     if is_interrupted && (restarted.is_empty() || !away.is_empty()) {
         return Ok(RollStep::Stop);
     }
     roll.check_nothing_lost()?;
     roll.check_none_vanished(restarted, question.at_once)?;
 
-    // A broker that is down can be started while partitions lack replicas, because that takes none offline. One may be
-    // down because an earlier roll was interrupted.
+    // A broker that is down, perhaps because an earlier roll was interrupted, can be started even while partitions are
+    // under-replicated, because starting it takes no partition offline.
     let unregistered = restarted.iter().filter(|id| !roll.place_of(**id).is_migrated()).count();
-    let room = question.at_once.max(1).saturating_sub(unregistered);
+    let free_slots = question.at_once.max(1).saturating_sub(unregistered);
     let down: BTreeSet<NodeId> =
-        away.iter().copied().filter(|id| find_start_obstacle(roll, *id).is_none()).take(room).collect();
+        away.iter().copied().filter(|id| find_start_obstacle(roll, *id).is_none()).take(free_slots).collect();
     if !down.is_empty() {
         return Ok(RollStep::Restart(down));
     }
@@ -46,9 +47,9 @@ pub(crate) fn decide_next_step(
     reasons.extend(roll.list_obstacles().into_iter().map(WaitReason::Cluster));
     reasons.extend(away.iter().filter_map(|id| find_start_obstacle(roll, *id)));
 
-    let remaining = among(roll.list(RollPlace::is_remaining));
+    let remaining = keep_selected(roll.list(RollPlace::is_remaining));
     if remaining.is_empty() {
-        let not_registered = among(roll.list(|place| place == RollPlace::NotRegistered));
+        let not_registered = keep_selected(roll.list(|place| place == RollPlace::NotRegistered));
         reasons.extend(not_registered.into_iter().map(WaitReason::NotRegistered));
     }
     roll.clients.check()?;
@@ -62,9 +63,9 @@ pub(crate) fn decide_next_step(
     if remaining.is_empty() {
         return Ok(RollStep::Done);
     }
-    let together = among(roll.next_group.clone());
-    if !together.is_empty() {
-        return Ok(RollStep::Restart(together));
+    let next_group = keep_selected(roll.next_group.clone());
+    if !next_group.is_empty() {
+        return Ok(RollStep::Restart(next_group));
     }
     Ok(RollStep::Stuck(roll.list_unavailable(|id| remaining.contains(&id))))
 }

@@ -1,8 +1,8 @@
 //! The one rolling restart, whatever its goal. A broker's turn is always the same:
 //!
-//! 1. look at the cluster and at the machines (`watch`), and choose the broker (`forward` or `on_zookeeper`, both pure);
-//! 2. look at its machine again, derive its new file, get a permit, and have the machine switch it (`turn`);
-//! 3. wait until it is back and everything is in sync, or show why it has ended (`watch`).
+//! 1. poll the cluster and the machines (`watch`), and choose the broker (`forward` or `on_zookeeper`, both pure);
+//! 2. read its machine again, derive its new file, get a permit, and have the machine switch it (`turn`);
+//! 3. wait until it is back and everything is in sync, or show why it has exited (`watch`).
 //!
 //! Nothing is remembered between two runs, so a roll can be stopped at any point and started again, on any machine.
 
@@ -32,12 +32,12 @@ use crate::Rollout;
 use crate::waits::WaitTracker;
 use crate::wording::too_few_replicas;
 
-/// The pause between two polls is at least `PAUSE`, and `PAUSE_FACTOR` times as long as the last poll, because the
-/// controller may have to go through many partitions for each.
+/// The pause between two polls is `PAUSE_FACTOR` times as long as the last poll took, but between `PAUSE` and
+/// `PAUSE_MAX`. It grows because the controller may have to go through many partitions for each poll.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// How long something may fail that should work at once, such as reading a file over a bad connection.
+/// How long to retry something that should work at once, such as reading a file over a bad connection.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What the brokers run after a roll. [`crate::port::SwitchTarget`] describes each.
@@ -65,7 +65,7 @@ impl RollGoal {
     }
 }
 
-/// Who is the cluster's controller during a roll, and therefore knows whether it can have a broker restarted.
+/// Who is the cluster's controller during a roll, and therefore knows whether a broker can be restarted safely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RollAuthority {
     OurControllers,
@@ -75,25 +75,25 @@ pub(crate) enum RollAuthority {
 /// The next step of a roll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RollStep {
-    /// Every broker that was meant has arrived, and everything is in sync.
+    /// Every selected broker runs in its new mode, and everything is in sync.
     Done,
     /// End the roll, as the operator has asked.
     Stop,
     /// Restart these brokers, all at the same time, or start them if they are down.
     Restart(BTreeSet<NodeId>),
-    /// Wait for the end of these.
+    /// Wait until none of these reasons applies any more.
     Wait(Vec<WaitReason>),
     /// None of the brokers that remain can be restarted, and waiting does not help.
     Stuck(Vec<RollObstacle>),
 }
 
-/// What came of one [`RollStep`].
+/// The outcome of one [`RollStep`].
 enum StepOutcome {
     /// The roll is over.
     Done,
     /// Something has changed, so the next step is decided at once.
     Advanced,
-    /// The roll waits for the end of this.
+    /// The roll must wait until this obstacle is gone.
     HeldUp(Failure),
 }
 
@@ -104,15 +104,17 @@ pub(crate) struct BrokerRoll<'a> {
     authority: RollAuthority,
     question: RollQuestion,
     stops_after_first_broker: bool,
+    /// The name under which this roll holds its permits.
     holder: String,
-    /// Whether this roll may have a permit.
+    /// Whether this roll may be holding a permit: it has asked for one, and has not returned it.
     has_permit: Cell<bool>,
 }
 
 impl<'a> BrokerRoll<'a> {
     pub(crate) fn new(rollout: &'a Rollout<'a>, goal: RollGoal, authority: RollAuthority) -> Self {
         let direction = if goal.is_backwards() { RollDirection::Back } else { RollDirection::Forward };
-        // The stage accepts what was lost before this run. What its own restarts lose is never accepted.
+        // The operator can accept messages that were lost before this run, and the stage takes care of that. A loss
+        // during this roll always stops it, so that acceptance is removed here.
         let accepted = rollout.accepted().without(diagnostics::Code::MessagesLost);
         let question = RollQuestion { direction, accepted, ..rollout.options.restarts.clone() };
         Self {
@@ -126,7 +128,7 @@ impl<'a> BrokerRoll<'a> {
         }
     }
 
-    /// Has the roll end as soon as one broker is back.
+    /// Makes the roll end as soon as one broker is back.
     pub(crate) fn stop_after_first_broker(&mut self) {
         self.stops_after_first_broker = true;
         self.question.at_once = 1;
@@ -144,15 +146,15 @@ impl<'a> BrokerRoll<'a> {
             result = self.restart_all(&mut watch) => result,
             never = self.attend() => match never {},
         };
-        // Otherwise the permit has to expire, because it is all that shows a restart which the controllers can't see
-        // yet.
+        // If the controllers can't see a restart yet, its permit is all that keeps other operators out. It is then left
+        // to expire.
         if watch.are_restarts_visible() {
             self.return_permits().await;
         }
         result
     }
 
-    /// What goes on beside the restarts, however long a call takes.
+    /// Runs beside the restarts, however long their calls take: renews the permits, and acknowledges Ctrl-C.
     async fn attend(&self) -> Infallible {
         let answer_interrupt = async {
             self.rollout.console.wait_for_interrupt().await;
@@ -190,8 +192,8 @@ impl<'a> BrokerRoll<'a> {
         }
     }
 
-    /// Decides on the next step, and takes it. The poll for `view` `began` at that time, and `failing_since` is when the preparation of
-    /// this turn first failed.
+    /// Decides on the next step, and takes it. `began` is when the poll for `view` began, and `failing_since` is when
+    /// the preparation of this turn first failed.
     async fn take_step(
         &self,
         view: &ClusterView,
@@ -232,7 +234,7 @@ impl<'a> BrokerRoll<'a> {
         Ok(StepOutcome::HeldUp(failure))
     }
 
-    /// Returns the failure of a poll as something to wait for, unless waiting can't help.
+    /// Returns `Ok(failure)` if the roll should wait and poll again, and an error if waiting can't help.
     async fn tolerate_outage(&self, failure: Failure) -> Result<Failure, Failure> {
         if failure.exit() == ExitStatus::Usage || self.rollout.is_interrupted() {
             return Err(failure);

@@ -1,5 +1,5 @@
-//! The next step of a roll after which the brokers run on ZooKeeper: the way back, and the restarts before the
-//! takeover. Pure.
+//! Chooses the next step of a roll after which the brokers run in ZooKeeper mode: a rollback, or the restarts before
+//! the takeover. It does no IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::wording::{advise_on_absent_broker, advise_on_leaving_behind};
 /// In which mode a broker is a part of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemberMode {
-    /// In none.
+    /// It is not a part of the cluster.
     Absent,
     OnZooKeeper,
     InKraftMode,
@@ -28,7 +28,8 @@ pub(crate) enum MemberMode {
 struct ClusterMember {
     mode: MemberMode,
     sync: ReplicaSync,
-    /// It has not registered since its permit, so it may only seem to serve.
+    /// It has not registered since a permit was granted for it, so it may have been stopped although it still seems to
+    /// serve.
     has_open_permit: bool,
 }
 
@@ -38,7 +39,8 @@ impl ClusterMember {
     }
 }
 
-/// Who serves clients in which mode, according to whichever controller is in charge. No file is evidence of that.
+/// Which brokers serve clients in which mode, according to whichever controller is in charge. The brokers' files can't
+/// show that, because they may have been replaced since the start.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterMembers {
     brokers: BTreeMap<NodeId, ClusterMember>,
@@ -47,6 +49,7 @@ pub(crate) struct ClusterMembers {
 }
 
 impl ClusterMembers {
+    /// From the report of our active controller.
     pub(crate) fn of_report(report: &RollReport, accepted: &AcceptedFindings) -> Self {
         let mut brokers = BTreeMap::new();
         for (id, broker) in &report.brokers {
@@ -63,6 +66,7 @@ impl ClusterMembers {
         Self { brokers, obstacles }
     }
 
+    /// From what ZooKeeper and the brokers say, while one of the brokers is the controller.
     pub(crate) fn of_health(health: &ZooKeeperHealth, accepted: &AcceptedFindings) -> Self {
         let mut members = Self::default();
         for (id, broker) in &health.brokers {
@@ -109,7 +113,7 @@ impl ClusterMembers {
         matches!(self.mode_of(id), MemberMode::OnZooKeeper | MemberMode::InKraftMode)
     }
 
-    /// Whether a broker that was restarted has registered as it should.
+    /// Whether a restarted broker has registered in ZooKeeper mode since its restart.
     pub(super) fn has_arrived(&self, id: NodeId) -> bool {
         self.brokers.get(&id).is_some_and(|member| member.mode == MemberMode::OnZooKeeper && !member.has_open_permit)
     }
@@ -118,22 +122,23 @@ impl ClusterMembers {
 /// What a broker needs from a roll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BrokerNeed {
-    /// No such roll has touched it, and none has to.
+    /// No roll with this goal has touched it, and none has to.
     Nothing,
     /// It is back from its restart.
     Done,
-    /// It has a process that should register by itself.
+    /// Waiting is enough: its process should register by itself, or it has exited and its session is about to end.
     Time,
     /// It is down, and others can't get in sync without it.
     Start,
-    /// Its process is out of the cluster, and will stay so.
+    /// Its process is not in the cluster, and will not join it without a restart.
     Replacement,
-    /// It serves clients, so it waits for its turn.
+    /// It serves clients, so it must wait for its turn to be restarted.
     Restart,
 }
 
 impl BrokerNeed {
     pub(crate) fn of(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> Self {
+        // `is_due`: the broker still has to be switched. `is_begun`: a roll has left traces that concern this goal.
         let (is_due, is_begun) = match goal {
             RollGoal::Migration => (!state.file.has_migration_settings(), state.file.has_migration_block()),
             RollGoal::Plain => (state.file.has_migration_block(), state.has_original_file),
@@ -143,15 +148,22 @@ impl BrokerNeed {
             ),
             RollGoal::Kraft => (false, false),
         };
-        match (is_due, members.is_serving(id), state.is_running) {
-            (false, ..) if !is_begun => Self::Nothing,
-            // A process may be overlooked, and a broker that serves must not be stopped out of turn.
-            (true, true, _) => Self::Restart,
-            (false, true, true) => Self::Done,
-            (_, false, false) => Self::Start,
-            (true, false, true) if goal.is_backwards() => Self::Replacement,
-            (_, false, true) | (false, true, false) => Self::Time,
+        let is_serving = members.is_serving(id);
+        if !is_due && !is_begun {
+            return Self::Nothing;
         }
+        // Even if no process was found: it may have been overlooked, and a broker that serves must not be stopped out
+        // of turn.
+        if is_due && is_serving {
+            return Self::Restart;
+        }
+        if is_serving {
+            return if state.is_running { Self::Done } else { Self::Time };
+        }
+        if !state.is_running {
+            return Self::Start;
+        }
+        if is_due && goal.is_backwards() { Self::Replacement } else { Self::Time }
     }
 
     pub(crate) fn takes_a_switch(self) -> bool {
@@ -159,7 +171,8 @@ impl BrokerNeed {
     }
 }
 
-/// Whether a broker is out of the cluster although it has its old file again, or has no such file.
+/// Whether a broker is out of the cluster, and no switch could bring it back: either it already has its old file again,
+/// or that file can't be derived.
 fn is_beyond_help(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> bool {
     let can_be_switched = if goal == RollGoal::Plain {
         state.file.has_migration_block()
@@ -169,11 +182,11 @@ fn is_beyond_help(goal: RollGoal, id: NodeId, state: &BrokerState, members: &Clu
     !members.is_serving(id) && !can_be_switched
 }
 
-/// What each broker needs. One whose machine can't be seen is left out if it serves on ZooKeeper and is only meant to,
-/// or if it `may_be_left` behind.
+/// Lists what each broker needs. A broker whose machine can't be read is left out if it already serves in ZooKeeper
+/// mode and that is the whole goal, or if it `may_be_left` behind in a rollback.
 ///
 /// # Errors
-/// Any other machine can't be seen.
+/// The machine of any other broker can't be read.
 pub(crate) fn list_needs(
     goal: RollGoal,
     machines: &BrokerStates,
@@ -215,7 +228,8 @@ pub(crate) fn decide_next_step(
         |need| needs.iter().filter(move |(id, other)| *other == need && !restarted.contains(id)).map(|(id, _)| *id);
     let late: Vec<_> = restarted.iter().copied().filter(|id| !members.has_arrived(*id)).collect();
     let mut out_of_turn = select(BrokerNeed::Start).next();
-    // Clients may still use a broker that only the controllers can't reach, so those go one at a time too.
+    // Clients may still be using a broker that only the controllers can't reach, so such brokers are also restarted one
+    // at a time.
     if out_of_turn.is_none() && late.is_empty() {
         out_of_turn = select(BrokerNeed::Replacement).next();
     }
@@ -228,8 +242,10 @@ pub(crate) fn decide_next_step(
 
     let mut reasons: Vec<_> =
         late.into_iter().chain(select(BrokerNeed::Time)).map(WaitReason::NotBackOnZooKeeper).collect();
-    // Forwards, a broker that does not answer may be one that is due.
-    if !goal.is_backwards() || !restarted.is_empty() || needs.iter().any(|(_, need)| *need != BrokerNeed::Nothing) {
+    // A rollback that has nothing to do can ignore the obstacles. On the way forward they always count, because a broker
+    // that does not answer may still need its restart.
+    let has_work = !restarted.is_empty() || needs.iter().any(|(_, need)| *need != BrokerNeed::Nothing);
+    if !goal.is_backwards() || has_work {
         reasons.extend(members.obstacles.iter().cloned());
     }
     match select(BrokerNeed::Restart).next() {

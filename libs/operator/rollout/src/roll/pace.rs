@@ -10,13 +10,13 @@ pub(crate) struct RestartPace {
 }
 
 impl RestartPace {
-    /// `restarted` more brokers are back, after this time.
+    /// Records that `restarted` more brokers are back, and how long that `took`.
     pub(crate) fn add(&mut self, restarted: usize, took: Duration) {
         self.restarted = self.restarted.saturating_add(u32::try_from(restarted).unwrap_or(u32::MAX));
         self.took += took;
     }
 
-    /// How long the rest will take if it goes on like this; `None` if none is left, or none was restarted yet.
+    /// How long the `remaining` brokers will take at this pace; `None` if none is left, or none has been restarted yet.
     pub(crate) fn estimate_time_left(&self, remaining: usize) -> Option<Duration> {
         let remaining = u32::try_from(remaining).ok().filter(|remaining| *remaining > 0)?;
         Some(self.took.checked_div(self.restarted)? * remaining)

@@ -14,20 +14,20 @@ pub(super) fn no_such_broker(id: NodeId, roll: &RollReport) -> Failure {
         .next("check the id; a new broker is listed once it has registered, which its log reports")
 }
 
-/// What is still missing; empty once `broker` is back in KRaft mode and everything is in sync.
+/// Lists what the roll still has to wait for; empty once `broker` is back in KRaft mode and everything is in sync.
 ///
 /// # Errors
 /// There is no such broker, or a restarted one has lost messages, or may have.
 pub(super) fn list_unmet_conditions(roll: &RollReport, broker: NodeId) -> Result<Vec<WaitReason>, Failure> {
     roll.check_nothing_lost()?;
-    let of_itself = match roll.place_of(broker) {
+    let own_reason = match roll.place_of(broker) {
         RollPlace::Unknown => return Err(no_such_broker(broker, roll)),
         RollPlace::InKraftMode | RollPlace::FencedInKraftMode => None,
         RollPlace::Away | RollPlace::Down => Some(WaitReason::NotInKraftMode(broker)),
         RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper => Some(WaitReason::StillOnZooKeeper(broker)),
         RollPlace::NotRegistered => Some(WaitReason::NotRegistered(broker)),
     };
-    let mut reasons = Vec::from_iter(of_itself);
+    let mut reasons = Vec::from_iter(own_reason);
     reasons.extend(roll.list_obstacles().into_iter().map(WaitReason::Cluster));
     Ok(reasons)
 }

@@ -1,6 +1,7 @@
-//! Gives a broker time that another run has launched. Pure.
+//! Keeps a roll from restarting a broker that another run has only just launched. It does no IO.
 //!
-//! A switch outlives a run that is killed, and until its broker registers, the controllers take it for one that is down.
+//! A switch continues even if its run is killed. Until the broker registers, the controllers report it as down, so the
+//! next run would otherwise restart it again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use tokio::time::Instant;
 
 use super::{RollStep, WaitReason};
 
-/// After this time a process counts as stuck and is restarted, because the operator may have repaired its file.
+/// A process that has not registered after this time counts as stuck. It is restarted, because the operator may have
+/// repaired its file.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(90);
 
 /// Brokers that run with their file for KRaft mode and have not registered, each with when that was first seen.

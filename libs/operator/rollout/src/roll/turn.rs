@@ -24,7 +24,7 @@ use crate::wording::{
 
 /// How long a permit outlives a process that was killed.
 const PERMIT_VALIDITY: Duration = Duration::from_secs(40);
-/// How long the operator has to begin a restart. The controllers grant no longer one.
+/// How long the operator has to begin a restart. This is the longest permit that the controllers grant.
 const OPERATORS_PERMIT_VALIDITY: Duration = Duration::from_secs(600);
 const PERMIT_RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// A switch begins at most this long after the request for its permit, or not at all. So a command that a network
@@ -110,8 +110,9 @@ impl<'a> BrokerRoll<'a> {
         Ok(lines)
     }
 
-    /// The first restart changes what the clients of every broker get, so those that this roll leaves alone are read before it too.
-    /// One that can't be read has no baseline, and its usual refusals will have to be accepted.
+    /// Saves the client baselines of the brokers that this roll does not restart. That must happen before the cluster's
+    /// first restart, which affects the clients of every broker. A broker that can't be read gets no baseline, so the
+    /// operator will have to accept even its usual refusals.
     async fn save_other_baselines(&self, report: &RollReport, due: &[NodeId]) -> Result<(), Failure> {
         if !report.list(RollPlace::is_migrated).is_empty() {
             return Ok(());
@@ -158,7 +159,8 @@ impl<'a> BrokerRoll<'a> {
         Ok((config, target))
     }
 
-    /// A file that an interrupted turn has written is used as it is, because the operator may have repaired it since.
+    /// Derives a broker's new file and mode. A file that an interrupted turn has already written is used as it is,
+    /// because the operator may have repaired it since.
     async fn derive_order(&self, id: NodeId, state: &BrokerState, view: &ClusterView) -> Result<SwitchOrder, Failure> {
         let file = &state.file;
         let (target, new_file) = match (self.goal, view) {
@@ -189,7 +191,8 @@ impl<'a> BrokerRoll<'a> {
                 self.record_baseline(id).await?;
                 (SwitchTarget::ZooKeeperMode, derive_returned_file(state)?.file)
             }
-            // It was left behind, and with migration settings it would wait for controllers that are gone.
+            // An earlier rollback left this broker behind. With migration settings it would wait for controllers that
+            // are gone.
             (RollGoal::ZooKeeper, ClusterView::ZooKeeper) => (
                 SwitchTarget::ZooKeeperMode,
                 derive_returned_file(state)?.file.without_migration_block(&state.location)?,
@@ -239,7 +242,8 @@ impl<'a> BrokerRoll<'a> {
         match self.request_permit(ids).await {
             Ok(asked) => Ok(Some(PermittedTurn { switches, stop_by: asked + STOP_WITHIN })),
             Err(failure) => {
-                // It may have been granted all the same, and would then be renewed without another check of the cluster.
+                // The permit may have been granted despite the failure. It would then be renewed without another check
+                // of the cluster.
                 if watch.are_restarts_visible() {
                     self.return_permits().await;
                 }
@@ -248,7 +252,7 @@ impl<'a> BrokerRoll<'a> {
         }
     }
 
-    /// Returns a moment from which the permit counts.
+    /// Requests the permit for these brokers, and returns a time that is no later than the start of its validity.
     async fn request_permit(&self, ids: &BTreeSet<NodeId>) -> Result<Instant, Failure> {
         let asked = Instant::now();
         let leader = &self.rollout.leader;
@@ -261,12 +265,12 @@ impl<'a> BrokerRoll<'a> {
             leader.call(what, STOP_WITHIN, |port| port.allow_restart(&question, &self.holder, validity)).await?;
             return Ok(asked);
         }
-        // Once the controller role is back with the brokers, there are no permits. A leader may belong to a new
-        // attempt.
+        // Once the brokers have the controller role back, there are no permits. But if one of our controllers leads, it
+        // may belong to a new migration, which this rollback must not disturb.
         if self.goal.is_backwards() {
             let controllers = self.rollout.survey_controllers().await;
-            if let Some(of_next_attempt) = controllers.leader() {
-                of_next_attempt.direction.require(self.question.direction)?;
+            if let Some(new_leader) = controllers.leader() {
+                new_leader.direction.require(self.question.direction)?;
             }
             return Ok(Instant::now());
         }
@@ -318,7 +322,8 @@ impl<'a> BrokerRoll<'a> {
                     watch.note_untouched(id);
                     failures.push(failure.why(format!("broker {id} runs as before")));
                 }
-                // No run watches the operator's start of a broker, so this is where it shows that one has ended.
+                // No run is watching when the operator starts a broker, so a broker that has exited is only noticed
+                // here.
                 Ok(SwitchOutcome::Failed(failure)) if rollout.route.has_restarts_by_operator => {
                     failures.push(failure.next(advise_on_retirement(id)));
                 }
@@ -334,7 +339,8 @@ impl<'a> BrokerRoll<'a> {
         Ok(())
     }
 
-    /// The roll goes on if a renewal fails, because a restart that has begun shows on its machine and in the ISRs.
+    /// Renews the permits periodically. The roll goes on if a renewal fails, because other runs can also see a restart
+    /// that has begun on its machine and in the ISRs.
     pub(super) async fn keep_permits(&self) -> Infallible {
         loop {
             sleep(PERMIT_RENEWAL_INTERVAL).await;
@@ -348,7 +354,7 @@ impl<'a> BrokerRoll<'a> {
         }
     }
 
-    /// If this fails, the permits expire.
+    /// Gives the permits back. A failure is ignored, because they also expire by themselves.
     pub(super) async fn return_permits(&self) {
         if self.has_permit.replace(false) {
             _ = self

@@ -9,14 +9,14 @@ use metadata_core::id::NodeId;
 
 use crate::port::HealthObstacle;
 
-/// A reason to wait. Each passes by itself, or an operator fixes it.
+/// A reason to wait. Each either goes away by itself, or is fixed by an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WaitReason {
     /// Our active controller allows no restart.
     Cluster(RollObstacle),
-    /// It has no verdict on the clients yet.
+    /// The active controller has no verdict on the clients yet.
     Clients(AwaitedEvidence),
-    /// A cluster under its own controller can't have a broker restarted now.
+    /// A restart is not safe now, while one of the brokers is the controller.
     Health(HealthObstacle),
     /// This broker is in `/brokers/ids`, and does not answer.
     Silent(NodeId),
@@ -32,7 +32,7 @@ pub(crate) enum WaitReason {
     StartUnsafe,
     /// Another run has launched this broker in KRaft mode.
     Starting(NodeId),
-    /// This broker is due back in ZooKeeper mode.
+    /// This broker has yet to register in ZooKeeper mode.
     NotBackOnZooKeeper(NodeId),
     /// A switch is running on the machine of this broker.
     Switching(NodeId),

@@ -24,20 +24,22 @@ use crate::wording::{
     format_accept_flag, name_brokers_with_verb, refuse_all,
 };
 
-/// How often the machine of a broker is read while that is not back.
+/// How often a broker's machine is read while the broker is not back.
 const MACHINE_INTERVAL: Duration = Duration::from_secs(5);
 /// A start command may return before there is a process.
 const LAUNCH_TIMEOUT: Duration = Duration::from_secs(60);
-/// After this time a broker in `/brokers/ids` is not the one that was stopped. ZooKeeper ends a session after at most
-/// 40 s, by default.
+/// If a broker is in `/brokers/ids` this long after its launch, the znode belongs to its new process. By default
+/// ZooKeeper ends the old process's session after at most 40 s.
 const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(90);
-/// A broker that was killed stays in the ISRs in ZooKeeper until the controller has reacted to the end of its session.
+/// How many polls in a row must find no obstacle. One is not enough, because a broker that was killed stays in the ISRs
+/// in ZooKeeper until the controller has reacted to the end of its session.
 const CALM_POLLS_REQUIRED: u32 = 3;
 
 /// What the [`RollAuthority`] says.
 pub(super) enum ClusterView {
+    /// The report of our active controller.
     Report(Box<RollReport>),
-    /// All that it says is in the members.
+    /// ZooKeeper and the brokers were read. The whole result is in `RollWatch::members`.
     ZooKeeper,
 }
 
@@ -45,6 +47,7 @@ pub(super) enum ClusterView {
 pub(super) struct RollWatch<'a> {
     roll: &'a BrokerRoll<'a>,
     members: ClusterMembers,
+    /// How many polls in a row have found no obstacle.
     calm_polls: u32,
     pub(super) machines: BrokerStates,
     machines_read: Instant,
@@ -53,14 +56,16 @@ pub(super) struct RollWatch<'a> {
     starting: StartingBrokers,
     /// The brokers that this roll has restarted, and that are not back yet.
     awaited: BTreeSet<NodeId>,
-    /// When the first of these was stopped.
+    /// When the first of the `awaited` brokers was stopped.
     stopped: Instant,
-    /// When the last of these was launched; `None` while a switch has not answered.
+    /// When the last of the `awaited` brokers was launched; `None` while a switch has not answered.
     launched: Option<Instant>,
+    /// The brokers that this roll has restarted, and that are back.
     returned: BTreeSet<NodeId>,
-    /// A turn is timed from here, so that the pace includes the checks between two brokers.
+    /// When a broker last came back. A turn is timed from here, so that the pace includes the checks between two
+    /// brokers.
     last_return: Option<Instant>,
-    /// Those of them whose processes were not compared with their old ones yet.
+    /// The `returned` brokers whose new processes have not been compared with their old ones yet.
     uncompared: BTreeSet<NodeId>,
     left_behind: BTreeSet<NodeId>,
     pace: RestartPace,
@@ -126,7 +131,7 @@ impl<'a> RollWatch<'a> {
 
     pub(super) async fn poll_cluster(&mut self) -> Result<ClusterView, Failure> {
         let BrokerRoll { rollout, question, goal, authority, .. } = self.roll;
-        // Forwards, replicas that are out of sync are always waited for.
+        // Only a rollback may accept replicas that are out of sync. On the way forward the roll always waits for them.
         let accepted = if goal.is_backwards() { &question.accepted } else { &AcceptedFindings::default() };
         if *authority == RollAuthority::OurControllers {
             let report = rollout.assess_roll(question).await?;
@@ -142,7 +147,8 @@ impl<'a> RollWatch<'a> {
         Ok(ClusterView::ZooKeeper)
     }
 
-    /// The machines are read after the cluster, so that a switch whose permit has expired is seen there.
+    /// Reads the machines whose state is unknown or may have changed, and updates `busy`. This comes after the poll of
+    /// the cluster, so that a switch whose permit has expired is still seen on its machine.
     async fn poll_machines(&mut self, view: &ClusterView) {
         let BrokerRoll { rollout, holder, .. } = self.roll;
         let mut brokers = BTreeSet::from_iter(rollout.brokers.call_locally(|port| port.list_brokers()));
@@ -195,7 +201,7 @@ impl<'a> RollWatch<'a> {
         }
     }
 
-    /// Whether the roll can't go on while this broker's machine is unseen.
+    /// Whether the roll can't go on while this broker's machine is unreadable.
     fn needs_machine(&self, id: NodeId) -> bool {
         let BrokerRoll { rollout, goal, .. } = self.roll;
         let mode = self.members.mode_of(id);
@@ -264,13 +270,14 @@ impl<'a> RollWatch<'a> {
         let is_calm = self.members.obstacles.is_empty() && self.awaited.is_empty();
         let step = self.keep_order(step, |id| is_calm || !self.members.is_serving(id)).await?;
 
-        // A loss keeps no broker down, and does not matter to a rollback that restarts none.
-        let matters = match &step {
+        // Lost messages must not keep a broker that is down from being started, and don't concern a rollback that
+        // restarts no broker.
+        let must_check_for_loss = match &step {
             RollStep::Restart(ids) => ids.iter().any(|id| self.members.is_serving(*id)),
             RollStep::Done => !self.returned.is_empty(),
             _ => true,
         };
-        if matters && let ClusterView::Report(report) = view {
+        if must_check_for_loss && let ClusterView::Report(report) = view {
             report.check_nothing_lost()?;
         }
         Ok(step)
@@ -279,11 +286,11 @@ impl<'a> RollWatch<'a> {
     async fn decide_towards_kraft(&mut self, report: &RollReport, is_interrupted: bool) -> Result<RollStep, Failure> {
         self.refuse_zookeeper_mode(report)?;
 
-        let mut meant = self.roll.question.clone();
+        let mut question = self.roll.question.clone();
         if self.roll.stops_after_first_broker {
-            meant.among.extend(self.awaited.union(&self.returned));
+            question.among.extend(self.awaited.union(&self.returned));
         }
-        let step = forward::decide_next_step(report, &meant, &self.awaited, is_interrupted)?;
+        let step = forward::decide_next_step(report, &question, &self.awaited, is_interrupted)?;
         let ready = report.list_ready();
         let step = self.keep_order(step, |id| ready.contains(&id)).await?;
         let step = self.inspect_migrated(step, report).await?;
@@ -293,7 +300,8 @@ impl<'a> RollWatch<'a> {
         Ok(self.starting.spare(starting, step, Instant::now()))
     }
 
-    /// Takes the broker that is next in line in place of the chosen ones, if the servers have an order, and it `may_stop`.
+    /// If the servers dictate an order, replaces the chosen brokers with the one that is next in line, or waits until
+    /// `may_stop` allows that broker's restart.
     async fn keep_order(&self, step: RollStep, may_stop: impl Fn(NodeId) -> bool) -> Result<RollStep, Failure> {
         let RollStep::Restart(ids) = &step else { return Ok(step) };
         let BrokerRoll { rollout, question, goal, .. } = self.roll;
@@ -309,9 +317,9 @@ impl<'a> RollWatch<'a> {
         let has_arrived = |state: &BrokerState| {
             if goal.is_backwards() { !state.is_switched() } else { state.file.is_for_kraft_mode() }
         };
-        let is_repeated = |id: &NodeId| matches!(self.machines.get(id), Some(Ok(state)) if has_arrived(state));
+        let is_already_switched = |id: &NodeId| matches!(self.machines.get(id), Some(Ok(state)) if has_arrived(state));
 
-        match ids.iter().copied().find(|id| *id == next || is_repeated(id)) {
+        match ids.iter().copied().find(|id| *id == next || is_already_switched(id)) {
             Some(id) => Ok(RollStep::Restart([id].into())),
             None if !question.is_about(next) => Err(Failure::blocked(describe_order(next))
                 .with_code(MessageCode::BrokerOutOfOrder.about(next))
@@ -321,8 +329,9 @@ impl<'a> RollWatch<'a> {
         }
     }
 
-    /// Lets no further broker be stopped, and the roll not succeed, unless those in KRaft mode run and serve as they did. An
-    /// earlier poll may have seen one while it was starting, so only a new one counts.
+    /// Before another broker is stopped, or the roll succeeds, checks that the brokers in KRaft mode run and serve
+    /// their clients as they did before. Their machines are read again, because an earlier poll may have seen a broker
+    /// that was still starting.
     async fn inspect_migrated(&mut self, step: RollStep, report: &RollReport) -> Result<RollStep, Failure> {
         let stops_a_broker =
             matches!(&step, RollStep::Restart(ids) if ids.iter().any(|id| self.members.is_serving(*id)));
@@ -376,7 +385,7 @@ impl<'a> RollWatch<'a> {
         let turn_began = self.last_return.replace(Instant::now()).unwrap_or(self.stopped);
         self.pace.add(ids.len(), turn_began.elapsed());
 
-        let (left, is_compared) = match (goal, view) {
+        let (remaining, is_compared) = match (goal, view) {
             (RollGoal::Kraft, ClusterView::Report(report)) => {
                 let as_before = report.select(|broker| broker.listeners.is_some() && !broker.has_worse_listener());
                 (report.list(RollPlace::is_remaining).len(), ids.is_subset(&as_before))
@@ -389,8 +398,8 @@ impl<'a> RollWatch<'a> {
 
         let rest = self
             .pace
-            .estimate_time_left(left)
-            .map(|time| format!("; {left} to go, in {} at this pace", format_duration(time)));
+            .estimate_time_left(remaining)
+            .map(|time| format!("; {remaining} to go, in {} at this pace", format_duration(time)));
         let time = format_duration(self.stopped.elapsed());
         rollout.console.print_event(&format!(
             "{} back after {time}{}",
@@ -410,8 +419,8 @@ impl<'a> RollWatch<'a> {
         self.returned.extend(ids);
     }
 
-    /// Fails if a restarted broker has ended. A machine that can't be seen is not a failure, because the broker may
-    /// run.
+    /// Fails if a restarted broker has exited. An unreadable machine is not a failure, because the broker may be
+    /// running.
     fn check_starts(&mut self) -> Result<(), Failure> {
         let is_overdue = self.launched.is_some_and(|launched| launched.elapsed() > LAUNCH_TIMEOUT);
         for id in &self.awaited.clone() {
@@ -436,7 +445,8 @@ impl<'a> RollWatch<'a> {
     /// Goes on without brokers whose turn has failed, so that one broken machine can't keep all others from going back.
     ///
     /// # Errors
-    /// That failure, unless they serve no clients, and the operator has allowed this.
+    /// Returns `failure`, unless this is a rollback, these brokers serve no clients, and the operator has allowed
+    /// leaving them behind.
     pub(super) fn leave_behind(&mut self, ids: &BTreeSet<NodeId>, failure: Failure) -> Result<(), Failure> {
         let BrokerRoll { rollout, goal, .. } = self.roll;
         if awaits_operator(&failure) || !goal.is_backwards() || ids.iter().any(|id| self.members.is_serving(*id)) {
@@ -453,7 +463,7 @@ impl<'a> RollWatch<'a> {
         Ok(())
     }
 
-    /// Refuses to wait for a broker that has come back as it was, because it would stay so.
+    /// Fails if a restarted broker has come back in ZooKeeper mode, because waiting would not change that.
     fn refuse_zookeeper_mode(&self, report: &RollReport) -> Result<(), Failure> {
         let is_overdue = self.launched.is_some_and(|launched| launched.elapsed() > SESSION_ENDS_WITHIN);
         let is_on_zookeeper = |id| matches!(report.place_of(id), RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper);

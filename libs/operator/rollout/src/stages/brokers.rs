@@ -30,7 +30,8 @@ impl MigrationStage for BrokersStage {
         StageName::Brokers
     }
 
-    /// The last broker may be back, and not in sync yet.
+    /// It is not enough that the last broker is back: its replicas must be in sync, and the clients must have been
+    /// judged.
     fn is_done(&self, survey: &ClusterSurvey) -> bool {
         let is_settled = survey.roll().is_some_and(|roll| {
             let are_clients_served = roll.clients.awaited.is_empty() && roll.clients.faults.is_empty();
@@ -61,8 +62,8 @@ impl MigrationStage for BrokersStage {
         BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers).check_kraft_mode().await
     }
 
-    /// Unless the operator has named brokers, or said yes to everything, the first one is a canary: this run ends after
-    /// it, and the next one asks before it goes on.
+    /// Unless the operator has named brokers, or has confirmed everything in advance, the first broker is a canary:
+    /// this run ends after its restart, and the next run asks before it goes on.
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
         return_unused_permit(rollout, survey).await?;
         let mut roll = BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers);
@@ -70,19 +71,16 @@ impl MigrationStage for BrokersStage {
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
 
         let preparing = async {
-            match (modes.list(RegisteredMode::is_migrated).len(), modes.list(RegisteredMode::is_remaining).len()) {
-                _ if is_limited || rollout.options.is_confirmed => {}
-                (0, _) => roll.stop_after_first_broker(),
-                (1, remaining @ 1..) => {
+            if !is_limited && !rollout.options.is_confirmed {
+                let migrated = modes.list(RegisteredMode::is_migrated).len();
+                let remaining = modes.list(RegisteredMode::is_remaining).len();
+                if migrated == 0 {
+                    roll.stop_after_first_broker();
+                } else if migrated == 1 && remaining > 0 {
                     rollout.judge_surveyed_restart(survey).await?;
-                    rollout
-                        .confirm(
-                            &format!("Type yes to restart {}:", counted(remaining, "more broker")),
-                            "no other broker was restarted",
-                        )
-                        .await?;
+                    let question = format!("Type yes to restart {}:", counted(remaining, "more broker"));
+                    rollout.confirm(&question, "no other broker was restarted").await?;
                 }
-                _ => {}
             }
             roll.check_kraft_mode().await
         };
@@ -155,8 +153,8 @@ impl MigrationStage for BrokersStage {
     fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
         let is_served =
             survey.controllers.has_taken_over() && survey.controllers.leader().is_some_and(|status| !status.sealed);
-        // With migration settings a broker can't start without controllers, so it is left to the stage that removes
-        // those.
+        // A broker with migration settings can't start without controllers, so it is left to the stage
+        // `migration-mode`, which removes those settings.
         let members = list_members(survey);
         let is_unfinished = |(id, state): (NodeId, &BrokerState)| {
             let has_not_returned = state.zookeeper_file.is_some() && members.mode_of(id) != MemberMode::OnZooKeeper;
@@ -168,6 +166,7 @@ impl MigrationStage for BrokersStage {
     async fn undo(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
         let authority = if survey.has_migration()? { RollAuthority::OurControllers } else { RollAuthority::ZooKeeper };
         if authority == RollAuthority::OurControllers && rollout.accepted().mentions(Code::MessagesLost) {
+            // This request makes the controller remember the accepted loss. The roll's own requests leave it out.
             rollout
                 .assess_roll(&RollQuestion { direction: RollDirection::Back, ..rollout.options.restarts.clone() })
                 .await?;
@@ -176,12 +175,12 @@ impl MigrationStage for BrokersStage {
     }
 }
 
-/// Ends the permit of an earlier run, if the operator has not taken its steps. The controllers don't judge the clients while it is
-/// open, so this run could not check the cluster again.
+/// Gives back the permit of an earlier run, if the operator has not taken the steps that it printed. The controllers
+/// don't judge the clients while a permit is open, so this run could not check the cluster again.
 async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
     let Some(report) = survey.roll() else { return Ok(()) };
-    let own = rollout.name_permit_holder(RollDirection::Forward);
-    let permitted = report.select(|broker| broker.permit_holder.as_ref() == Some(&own));
+    let holder = rollout.name_permit_holder(RollDirection::Forward);
+    let permitted = report.select(|broker| broker.permit_holder.as_ref() == Some(&holder));
     let is_untouched = |id: &NodeId| {
         let runs_as_before =
             matches!(survey.brokers.get(id), Some(Ok(state)) if state.is_running && !state.is_switched());
@@ -190,7 +189,7 @@ async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> 
     if !permitted.iter().any(is_untouched) {
         return Ok(());
     }
-    rollout.leader.call("the return of the permit", QUERY, |port| port.return_permits(&own)).await
+    rollout.leader.call("the return of the permit", QUERY, |port| port.return_permits(&holder)).await
 }
 
 /// Whether the stage has nothing to wait for at this broker, beyond the obstacles of the roll.
@@ -210,7 +209,7 @@ fn list_members(survey: &ClusterSurvey) -> ClusterMembers {
     }
 }
 
-/// A broker counts once it is back.
+/// Draws the progress bar, in which a broker counts once it is back in KRaft mode.
 fn draw_bar(modes: &BrokerModes) -> String {
     let done = modes.list(|mode| mode == RegisteredMode::InKraftMode).len();
     let all = modes.list(|_| true).len();

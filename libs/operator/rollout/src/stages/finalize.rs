@@ -37,8 +37,8 @@ impl MigrationStage for FinalizeStage {
         describe_unless_done(is_done, "asks first; can't be undone")
     }
 
-    /// A rollback must stay possible until the hand-over is known to work, so Kafka reads its file on each machine
-    /// first.
+    /// Among other checks, Kafka validates its controller's file on each machine now, because a rollback must stay
+    /// possible until the hand-over is known to work.
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         survey.require_brokers_in_kraft_mode()?;
         rollout.check_source().await?;
@@ -48,7 +48,7 @@ impl MigrationStage for FinalizeStage {
             .leader
             .call("the comparison with ZooKeeper", BULK_WORK, |port| port.check_finalization(accepted))
             .await?;
-        // It comes last, so that clients have had the most time to show themselves.
+        // The roll call comes last, so that the clients have had as much time as possible to appear.
         rollout.show_last_roll_call().await?;
 
         let mut lines = Vec::new();
@@ -70,7 +70,8 @@ impl MigrationStage for FinalizeStage {
         rollout
             .confirm("Type yes to finalize it; any other answer leaves the cluster as it is:", "nothing was finalized")
             .await?;
-        // The question may have been on the screen for an hour. The controllers repeat their own checks.
+        // Repeat our checks, because the question may have been on the screen for an hour. The controllers repeat
+        // theirs.
         rollout.prepare_finalization().await?;
         let accepted = rollout.list_accepted_for_ending();
         rollout.leader.call("the finalization", BULK_WORK, |port| port.finalize(&accepted)).await?;
@@ -97,13 +98,14 @@ impl Rollout<'_> {
         self.brokers.call("the check of your manifests", WORK, |port| port.check_source()).await
     }
 
-    /// What was accepted for a rollback must not let the migration end without a broker.
+    /// The accepted findings without `BROKER_LEFT_BEHIND`. That is meant for a rollback, and must not let the migration
+    /// end without a broker.
     pub(super) fn list_accepted_for_ending(&self) -> diagnostics::AcceptedFindings {
         self.accepted().without(diagnostics::Code::BrokerLeftBehind)
     }
 
-    /// The last check of the brokers' machines. Then the old release is locked out of their data, because from the
-    /// finalization on ZooKeeper's metadata is outdated.
+    /// Checks the brokers' machines one last time. Then it locks the old release out of their data, because ZooKeeper's
+    /// metadata is outdated once the migration is finalized.
     ///
     /// # Errors
     /// A rollback has begun, a broker is not fit to run without ZooKeeper, its machine can't be reached, or the roll call of the
@@ -127,7 +129,8 @@ impl Rollout<'_> {
         Ok(())
     }
 
-    /// For the stages after this one, which have no roll that would wait for a broker.
+    /// Waits until every broker runs in KRaft mode. The stages after this one need that, because they have no roll that
+    /// would wait for a broker.
     pub(super) async fn wait_for_brokers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let mut waits = WaitTracker::begin(Instant::now());
         let mut readiness = survey.require_brokers_in_kraft_mode();

@@ -1,4 +1,4 @@
-//! The stage `finish`: raises `metadata.version`, writes the report, and removes what is ours.
+//! The stage `finish`: raises `metadata.version`, writes the report, and removes zk2kraft.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -27,12 +27,10 @@ impl MigrationStage for FinishStage {
     }
 
     fn is_done(&self, ClusterSurvey { controllers, .. }: &ClusterSurvey) -> bool {
-        controllers
-            .select(|state| {
-                state.data_dir == DataDirState::KafkaInCharge && !state.has_program && !state.has_files_set_aside
-            })
-            .len()
-            == controllers.machines.len()
+        let finished = controllers.select(|state| {
+            state.data_dir == DataDirState::KafkaInCharge && !state.has_program && !state.has_files_set_aside
+        });
+        finished.len() == controllers.machines.len()
     }
 
     fn describe(&self, _: &ClusterSurvey, is_done: bool) -> String {
@@ -51,11 +49,12 @@ impl MigrationStage for FinishStage {
         let controllers = &survey.controllers;
         let release = rollout.find_release(controllers).await?;
         rollout.wait_for_brokers(survey).await?;
-        // An earlier run may have ended before that, and the machines don't show it.
+        // An earlier run may have ended before it had confirmed the hand-over, and the machines don't record whether it
+        // did.
         rollout.confirm_hand_over(controllers).await?;
 
-        // It is asked on each machine, because nothing of ours is removed beside a controller that does not work.
-        // The first one raises them, and the others only have to show that.
+        // The first controller raises the features, and the others only have to show the new levels. All are asked,
+        // because we remove nothing from a machine whose controller does not work.
         let mut upgrades = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
             let what = format!("the upgrade of the features through {host}");
             rollout.controllers.call(what, WORK, move |port| port.raise_features(*id, release))
@@ -66,7 +65,8 @@ impl MigrationStage for FinishStage {
         try_join_all(upgrades).await?;
         rollout.console.print_event(&format!("metadata.version and the other features are those of Kafka {release}"));
 
-        // A broker may not have survived that, and Kafka's log can only be read while our program is there.
+        // A broker may not have survived the new feature levels. Check now, because we can only read Kafka's log while
+        // our program is still installed.
         rollout.wait_for_brokers(&rollout.survey().await).await?;
         // Raising the features changes what clients get.
         let roll_call = rollout.take_roll_call_after_finalization(survey).await;
@@ -77,7 +77,7 @@ impl MigrationStage for FinishStage {
                 .print("  clients meet the new features when they reconnect, so ask `zk2kraft status` again tomorrow");
         }
 
-        // Once the removal has begun, the page would lack something.
+        // Write the report only if no earlier run has begun to remove our files, because it would then be incomplete.
         if controllers.select(|state| !state.has_program).is_empty()
             && !controllers.select(|state| state.has_files_set_aside).is_empty()
         {
@@ -100,13 +100,14 @@ impl MigrationStage for FinishStage {
         if removed.is_ok() {
             rollout.console.print_event("removed zk2kraft from the controllers' machines");
         }
-        // This comes first, because a run after the operator's removal finds this stage done.
+        // Harm to clients is reported before the result of the removal. If the operator does the removal, the next run
+        // finds this stage done, and would never report it.
         if let Some(roll_call) = &roll_call {
-            let rest = match &removed {
+            let progress = match &removed {
                 Ok(()) => "the migration itself is complete",
                 Err(_) => "the migration is complete, except that zk2kraft is still on the controllers' machines",
             };
-            rollout.refuse_harm_after_finalization(roll_call).map_err(|failure| failure.why(rest))?;
+            rollout.refuse_harm_after_finalization(roll_call).map_err(|failure| failure.why(progress))?;
         }
         removed?;
         Ok(ControlFlow::Continue(()))
@@ -134,7 +135,7 @@ impl Rollout<'_> {
         Ok(())
     }
 
-    /// The report for a cluster of this name, made on a machine that has the log.
+    /// Renders the report on a machine that has the log. `name` is what the report calls the cluster.
     ///
     /// # Errors
     /// No such machine can be reached, or none has the program any longer.

@@ -87,7 +87,7 @@ impl MigrationStage for HandOverStage {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// The cluster has no controller meanwhile.
+    /// Ctrl-C must not end this stage halfway, because the cluster has no controller until it is complete.
     fn is_interruptible(&self) -> bool {
         false
     }
@@ -154,8 +154,8 @@ impl Rollout<'_> {
             .await
     }
 
-    /// Each machine waits by itself for its controller to stop, so the cluster gets Kafka's even if this process is
-    /// killed.
+    /// Asks our controllers to hand over, while each machine waits by itself for our controller to stop, and then
+    /// starts Kafka's. So the cluster gets Kafka's controllers even if this process is killed.
     async fn hand_log_over(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
         let (release, notes) = self.run_unless_interrupted(self.check_hand_over(survey)).await?;
         let machines = survey.select(|state| state.data_dir == Ours);
@@ -185,7 +185,8 @@ impl Rollout<'_> {
         }
     }
 
-    /// The directories that were handed over come first, because one that was left behind may lack the end of the log.
+    /// Starts Kafka's controller on every machine that has a log. The directories that were handed over come first,
+    /// because a directory that missed the hand-over may lack the end of the log.
     async fn start_kafka_everywhere(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
         let started = join_all(
             survey
@@ -235,8 +236,8 @@ impl Rollout<'_> {
         self.start_kafka(machine, Duration::ZERO).await.map(drop)
     }
 
-    /// Waits until Kafka's controllers lead, and every partition has a leader that had one before. Returns `None` if no
-    /// machine has the state from before any longer.
+    /// Waits until Kafka's controllers have a leader, and every partition that had a leader before has one again.
+    /// Returns `None` if no machine still has our program and the state from before the hand-over.
     pub(super) async fn confirm_hand_over(
         &self,
         survey: &ControllerSurvey,

@@ -63,7 +63,9 @@ impl MigrationStage for MigrationModeStage {
                 Ok(returned) => returned.file,
                 Err(_) => state.file.clone(),
             };
-            count += usize::from(file.without_migration_block(&state.location)? != file);
+            if file.without_migration_block(&state.location)? != file {
+                count += 1;
+            }
         }
         if count == 0 {
             return Ok(Vec::new());
@@ -100,7 +102,8 @@ async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usi
     let health = survey.health.clone().transpose()?.unwrap_or_default();
     let members = ClusterMembers::of_health(&health, &Default::default());
     let needs = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)?;
-    // The rules would refuse a cluster whose last restart is not over, and only the roll can end that.
+    // Skip the check while an earlier run's restart is unfinished. The rules would refuse such a cluster, and only the
+    // roll can finish that restart.
     let is_begun = survey.seen_brokers().any(|(_, state)| state.is_switching || state.has_original_file);
     let is_settled = members.obstacles.is_empty()
         && !needs.iter().any(|(_, need)| matches!(need, BrokerNeed::Start | BrokerNeed::Time));

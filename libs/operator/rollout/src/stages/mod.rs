@@ -54,13 +54,14 @@ pub(crate) trait MigrationStage {
     /// The rest of its line on the screen.
     fn describe(&self, survey: &ClusterSurvey, is_done: bool) -> String;
 
-    /// Applies every check that its work begins with, changes nothing, and returns what the operator should know.
+    /// Applies every check with which the stage begins, changes nothing, and returns what the operator should know.
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure>;
 
-    /// Checks, asks if it has a question, and does its work.
+    /// Applies the checks, asks the operator if the stage needs a confirmation, and does the work.
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult;
 
-    /// Whether Ctrl-C may end its work and its undoing at any point. Otherwise they choose the moment themselves.
+    /// Whether Ctrl-C may end [`Self::run`] and [`Self::undo`] at any point. If not, they stop by themselves at a safe
+    /// one.
     fn is_interruptible(&self) -> bool {
         true
     }
@@ -78,7 +79,7 @@ pub(crate) trait MigrationStage {
         false
     }
 
-    /// Takes back whatever was done of it, given that the stages after it are undone.
+    /// Undoes whatever part of this stage was done. The later stages have been undone already.
     async fn undo(&self, _: &Rollout<'_>, _: &ClusterSurvey) -> Result<(), Failure> {
         Ok(())
     }
@@ -105,7 +106,7 @@ pub enum StageName {
 }
 
 impl StageName {
-    /// The stages of any route.
+    /// Every stage, whatever the route.
     pub fn list_all() -> impl Iterator<Item = Self> {
         STAGES.into_iter().map(MigrationStage::name)
     }

@@ -102,7 +102,8 @@ impl MigrationStage for TakeoverStage {
             Err(_) => {}
         }
 
-        // After a trial they begin with new logs, and after a takeover that has failed they stop.
+        // Start the controllers again: after a trial they begin with new logs, and after a failed takeover they have
+        // stopped.
         let started = rollout.start_controllers().await;
         taken.and(started).map(ControlFlow::Break)
     }
@@ -122,9 +123,10 @@ impl MigrationStage for TakeoverStage {
         Ok(vec!["A broker will be the controller again.".to_owned()])
     }
 
-    /// In migration mode the controllers must end even if they have not taken over, because they would do that unasked.
-    /// With restarts by the operator they must too: otherwise the run after their stop would have them started again, to
-    /// learn what their logs have.
+    /// In two cases the controllers must be rolled back even if they have not taken over:
+    /// - in migration mode, because they would take over without being asked;
+    /// - with restarts by the operator, because the run after the operator has stopped them would otherwise have them
+    ///   started again, to learn what their logs contain.
     fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
         let must_end = survey.route.uses_migration_mode || survey.route.has_restarts_by_operator;
         let may_take_over = must_end && survey.controllers.leader().is_some();
@@ -138,8 +140,8 @@ impl MigrationStage for TakeoverStage {
         if survey.controllers.leader().is_none()
             && let Some(machine) = rolled_back.first()
         {
-            // The last steps need no controller. An interrupted run may have left them out, and the logs are about to
-            // be removed.
+            // The role has already been given back. An interrupted run may have skipped the rollback's last steps,
+            // which need no running controller. Repeat them now, because the logs are about to be removed.
             rollout.stop_controller(machine).await?;
             let remarks = rollout
                 .controllers
@@ -167,11 +169,12 @@ impl MigrationStage for TakeoverStage {
     }
 }
 
-/// Calls `give_back` with [`RollbackOrder::despite_brokers`] only if every broker that is in the way may be left behind, because that
-/// overrides the objections to all of them.
+/// Gives the controller role back with `give_back`, whose argument is [`RollbackOrder::despite_brokers`]. That flag
+/// overrides the objections about all brokers at once, so it is only set if the operator has allowed leaving behind
+/// every broker that is in the way.
 ///
 /// # Errors
-/// Those of `give_back`.
+/// `give_back` has failed.
 pub async fn give_role_back_as_accepted<T>(
     accepted: &AcceptedFindings,
     give_back: impl AsyncFn(bool) -> Result<T, Failure>,
@@ -210,7 +213,7 @@ impl Rollout<'_> {
                 self.console.print_event(IN_CHARGE);
                 return Ok(());
             }
-            // It has failed, or was a trial.
+            // The takeover has failed, or was only a trial.
             if !self.route.uses_migration_mode && !is_under_way(&survey) {
                 return self.start_controllers().await;
             }

@@ -35,22 +35,24 @@ pub struct ControllerSurvey {
     pub(crate) machines: Vec<SurveyedMachine>,
 }
 
+/// Whether this controller's log has the complete copy of ZooKeeper's metadata.
 fn is_copied(status: &StatusReport) -> bool {
     status.finalized || status.migration_state == ZkMigrationState::Migration
 }
 
 impl ControllerSurvey {
-    /// The machines that answer, and show such a state.
-    pub(crate) fn select(&self, is_meant: impl Fn(&ControllerState) -> bool) -> Vec<&SurveyedMachine> {
-        self.machines.iter().filter(|machine| machine.state.as_ref().is_ok_and(&is_meant)).collect()
+    /// The machines that have answered, and whose state satisfies `predicate`.
+    pub(crate) fn select(&self, predicate: impl Fn(&ControllerState) -> bool) -> Vec<&SurveyedMachine> {
+        self.machines.iter().filter(|machine| machine.state.as_ref().is_ok_and(&predicate)).collect()
     }
 
-    pub(crate) fn has_majority(&self, is_meant: impl Fn(DataDirState) -> bool) -> bool {
-        2 * self.count_data_dirs(is_meant) > self.machines.len()
+    /// Whether more than half of all machines have answered with a data directory that satisfies `predicate`.
+    pub(crate) fn has_majority(&self, predicate: impl Fn(DataDirState) -> bool) -> bool {
+        2 * self.count_data_dirs(predicate) > self.machines.len()
     }
 
-    /// For a ZooKeeper that shows no migration: if most machines have no log either, a controller that believes
-    /// otherwise has missed a rollback.
+    /// Call this if ZooKeeper shows no migration. If most machines have no log either, a controller that believes in a
+    /// migration has missed a rollback, and its log is marked as outdated.
     pub(super) fn mark_outdated_logs(&mut self) {
         if self.can_be_undone() == Some(false)
             || !self.has_majority(|dir| matches!(dir, DataDirState::Absent | DataDirState::RolledBack))
@@ -86,16 +88,16 @@ impl ControllerSurvey {
             .max_by_key(|status| status.quorum.as_ref().map(|quorum| quorum.epoch))
     }
 
-    /// The leader's status, or else that with the longest log.
+    /// The leader's status, or else the status of the controller with the longest log.
     pub fn newest_status(&self) -> Option<&StatusReport> {
         self.leader().or_else(|| self.statuses().max_by_key(|status| status.log_end_offset))
     }
 
-    pub(crate) fn count_data_dirs(&self, is_meant: impl Fn(DataDirState) -> bool) -> usize {
-        self.machines.iter().filter_map(SurveyedMachine::data_dir).filter(|dir| is_meant(*dir)).count()
+    pub(crate) fn count_data_dirs(&self, predicate: impl Fn(DataDirState) -> bool) -> usize {
+        self.machines.iter().filter_map(SurveyedMachine::data_dir).filter(|dir| predicate(*dir)).count()
     }
 
-    /// Whether any directory was left to Kafka's controller.
+    /// Whether any directory was handed over to Kafka's controller.
     pub fn is_any_handed_over(&self) -> bool {
         self.count_data_dirs(DataDirState::is_handed_over) > 0
     }
@@ -104,7 +106,7 @@ impl ControllerSurvey {
         self.count_data_dirs(|dir| dir == DataDirState::Ours) > 0
     }
 
-    /// Whether a controller that answers shows that brokers depend on ours.
+    /// Whether brokers depend on our controllers, according to the newest status.
     pub fn is_in_charge(&self) -> bool {
         self.newest_status().is_some_and(|status| is_copied(status) || status.taking_over)
     }
@@ -130,7 +132,8 @@ impl ControllerSurvey {
         is_in_step && self.machines.iter().all(runs)
     }
 
-    /// Whether there is still a way back; `None` if that is not known, because no controller leads that may have a log.
+    /// Whether a rollback is still possible; `None` if that is unknown, because a log may exist but no controller
+    /// leads.
     pub fn can_be_undone(&self) -> Option<bool> {
         if self.is_any_handed_over() || self.statuses().any(|status| status.finalized) {
             return Some(false);
@@ -161,6 +164,8 @@ impl ControllerSurvey {
         self.machines.iter().map(describe).collect::<Vec<_>>().join(", ")
     }
 
+    /// Checks that every controller's machine has answered.
+    ///
     /// # Errors
     /// A machine can't be reached or used.
     pub(crate) fn require_all_machines(&self) -> Result<(), Failure> {

@@ -1,5 +1,5 @@
-//! One reading of ZooKeeper, the controllers and the brokers' machines. Every stage, screen and last line follows from
-//! one.
+//! A survey reads ZooKeeper, the controllers and the brokers' machines once. Every stage, the screen and a command's
+//! last line are derived from a survey.
 
 mod controllers;
 #[cfg(test)]
@@ -34,11 +34,11 @@ pub struct ClusterSurvey {
     /// The controllers' machines.
     pub controllers: ControllerSurvey,
     pub(crate) zookeeper: Option<Result<ZooKeeperState, Failure>>,
-    /// For the restarts before the takeover.
+    /// The cluster's health, for the restarts before the takeover.
     pub(crate) health: Option<Result<ZooKeeperHealth, Failure>>,
-    /// For the restarts after it.
+    /// The active controller's report, for the restarts after the takeover.
     pub(crate) roll: Option<Result<RollReport, Failure>>,
-    /// The brokers in the metadata log, whether our controllers or Kafka's keep that.
+    /// The brokers in the metadata log, whether our controllers or Kafka's keep that log.
     pub(crate) modes: Option<Result<BrokerModes, Failure>>,
     pub(crate) brokers: BrokerStates,
 }
@@ -48,7 +48,7 @@ impl ClusterSurvey {
         self.zookeeper.as_ref()?.as_ref().ok()
     }
 
-    /// How far the restarts are, while our controllers say that.
+    /// The progress of the rolling restart, if our active controller has reported it.
     pub fn roll(&self) -> Option<&RollReport> {
         self.roll.as_ref()?.as_ref().ok()
     }
@@ -64,7 +64,7 @@ impl ClusterSurvey {
         }
     }
 
-    /// Where operators are taking the cluster.
+    /// Whether the cluster is being migrated or rolled back.
     pub fn direction(&self) -> RollDirection {
         self.controllers.newest_status().map(|status| status.direction).unwrap_or_default()
     }
@@ -77,7 +77,7 @@ impl ClusterSurvey {
     /// Checks that a broker, one of our controllers or one of Kafka's was seen in charge.
     ///
     /// # Errors
-    /// None was, with the reason and the next step.
+    /// No controller was seen. The error has the reason and the next step.
     pub fn require_controller(&self) -> Result<(), Failure> {
         let controllers = &self.controllers;
         let lack = Failure::failed("the cluster has no controller, so no partition gets a new leader");
@@ -114,16 +114,16 @@ impl ClusterSurvey {
     /// Checks that every broker runs in KRaft mode, and would again after a restart and without ZooKeeper.
     ///
     /// # Errors
-    /// Blocked, with each broker of which that was not seen.
+    /// Blocked, with a list of the brokers for which that could not be confirmed.
     pub fn require_brokers_in_kraft_mode(&self) -> Result<(), Failure> {
         let modes = self.modes.clone().transpose()?;
         let inspect = |(id, state): (&NodeId, &Result<BrokerState, Failure>)| {
-            let absent = |failure: Failure| Some(failure.next(advise_on_absent_broker(*id)));
+            let with_advice = |failure: Failure| Some(failure.next(advise_on_absent_broker(*id)));
             let is_in_cluster = modes.as_ref().is_none_or(|modes| modes.get(*id) == Some(RegisteredMode::InKraftMode));
             match state {
-                Err(failure) => absent(failure.clone().while_doing(format!("broker {id} can't be inspected"))),
+                Err(failure) => with_advice(failure.clone().while_doing(format!("broker {id} can't be inspected"))),
                 Ok(state) if !state.file.is_for_kraft_mode() => {
-                    let elsewhere = || {
+                    let general_advice = || {
                         format!(
                             "put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml; {}",
                             advise_on_retirement(*id)
@@ -131,10 +131,10 @@ impl ClusterSurvey {
                     };
                     Some(
                         Failure::blocked(format!("broker {id} can't start in KRaft mode with {}", state.location))
-                            .next(advise_on_replaced_file(state).unwrap_or_else(elsewhere)),
+                            .next(advise_on_replaced_file(state).unwrap_or_else(general_advice)),
                     )
                 }
-                Ok(state) if !state.is_running => absent(
+                Ok(state) if !state.is_running => with_advice(
                     state
                         .service_fault
                         .clone()
@@ -143,7 +143,7 @@ impl ClusterSurvey {
                         })
                         .whys(state.journal.clone()),
                 ),
-                Ok(state) if !is_in_cluster => absent(state.service_fault.clone().unwrap_or_else(|| {
+                Ok(state) if !is_in_cluster => with_advice(state.service_fault.clone().unwrap_or_else(|| {
                     Failure::blocked(format!("broker {id} has a process, but is not in the cluster"))
                 })),
                 Ok(state) => find_objection(*id, state),
@@ -167,10 +167,10 @@ impl Rollout<'_> {
         let listed = self.brokers.call_locally(|port| port.list_brokers());
         let (mut controllers, mut brokers) = join(self.survey_controllers(), self.read_brokers(listed)).await;
 
-        let is_open = !controllers.is_finalized();
+        let is_before_finalization = !controllers.is_finalized();
         let has_taken_over = controllers.has_taken_over();
         let direction = match controllers.leader() {
-            Some(leader) if is_open && has_taken_over && !leader.sealed => Some(leader.direction),
+            Some(leader) if is_before_finalization && has_taken_over && !leader.sealed => Some(leader.direction),
             _ => None,
         };
         let accepted = self.list_accepted_for_queries();
@@ -178,7 +178,7 @@ impl Rollout<'_> {
         let needs_health = self.route.uses_migration_mode && !has_taken_over;
 
         let (zookeeper, health, roll, mut modes) = join4(
-            run_if(is_open, self.read_zookeeper()),
+            run_if(is_before_finalization, self.read_zookeeper()),
             run_if(needs_health, self.read_health()),
             OptionFuture::from(question.as_ref().map(|question| self.assess_roll(question))),
             self.read_modes(&controllers),
@@ -198,7 +198,8 @@ impl Rollout<'_> {
         ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers }
     }
 
-    /// The controller would remember these two, and a query must change nothing.
+    /// The accepted findings without `MESSAGES_LOST` and `LISTENER_CHANGED`. The controller would remember those two,
+    /// and a query must change nothing.
     pub(crate) fn list_accepted_for_queries(&self) -> AcceptedFindings {
         self.accepted().without(Code::MessagesLost).without(Code::ListenerChanged)
     }

@@ -1,4 +1,5 @@
-//! What the cluster had before its restarts, and which refusals are new. Pure.
+//! The baseline: the errors and clients that the cluster had before its restarts. It decides which refusals are new,
+//! and does no IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,16 +13,18 @@ use super::frequent::{TIMES_AS_OFTEN, compute_mean_rate, estimate_usual_rate};
 use super::tally::{ClientTally, KindTally};
 use crate::port::{ClientReading, FAILED_LOGIN};
 
-/// A single error raises a rate to 1/900 per second, which is still 1e-295 a week later. A broker that has run for years has counted
-/// nearly every error once, so older ones excuse nothing.
+/// A 15-minute rate below this means that the last such error is more than a week old: a single error raises the rate
+/// to 1/900 per second, which decays to 1e-295 in a week. Such old errors are left out of the baseline, because a
+/// broker that has run for years has counted nearly every kind once, and they would excuse everything.
 const RATE_AFTER_A_WEEK: f64 = 1e-300;
 
 /// The readings of one broker on ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct BrokerBaseline {
-    /// From before the restart of any broker. Later ones may have refusals that those restarts have caused.
+    /// The reading from before any broker was restarted. Later readings may include refusals that those restarts have
+    /// caused.
     pub(super) first: Option<ClientReading>,
-    /// From before its own restart.
+    /// The reading from just before this broker's own restart.
     pub(super) last: ClientReading,
 }
 
@@ -29,7 +32,7 @@ pub(super) struct BrokerBaseline {
 #[derive(Debug, Default)]
 pub(super) struct ClusterBaseline {
     errors: BTreeMap<String, KindTally>,
-    /// Per second, at the broker that had the most.
+    /// The usual number of errors per second of each kind, at the broker that had the most.
     rates: BTreeMap<String, f64>,
     /// Whether the metrics of any broker were read before the first restart.
     pub(super) has_counters: bool,
@@ -46,7 +49,8 @@ impl ClusterBaseline {
         if let Some(first) = &broker.first {
             self.add_errors(first);
         }
-        // A client that can't log in at an old broker is not locked out by the new release, whenever it has begun to try.
+        // Failed logins also count from the last reading. A client that can't log in at an old broker is not locked out
+        // by the new release, even if it only began to try after the first restart.
         if let Some(logins) = ClientTally::of(&broker.last).errors.remove(FAILED_LOGIN) {
             self.errors.entry(FAILED_LOGIN.to_owned()).or_default().merge(&logins, u64::max);
         }
@@ -63,7 +67,9 @@ impl ClusterBaseline {
     }
 
     fn add_errors(&mut self, reading: &ClientReading) {
-        self.has_counters |= reading.counters.is_ok();
+        if reading.counters.is_ok() {
+            self.has_counters = true;
+        }
         let mut errors = ClientTally::of(reading).errors;
         if let Ok(counters) = &reading.counters {
             for (kind, count) in &counters.errors {
@@ -73,7 +79,7 @@ impl ClusterBaseline {
                 let rate = self.rates.entry(kind.clone()).or_default();
                 *rate = rate.max(estimate_usual_rate(count, counters.uptime));
             }
-            // Refused versions are only in the log.
+            // Refused versions have no metric, so their rate is computed from the counts in the log.
             for (kind, tally) in &errors {
                 let rate = self.rates.entry(kind.clone()).or_default();
                 *rate = rate.max(compute_mean_rate(tally.count, counters.uptime));
@@ -84,7 +90,7 @@ impl ClusterBaseline {
         }
     }
 
-    /// How often per second a broker had this error.
+    /// How often per second this error came before the restarts, at the broker that had it most.
     pub(super) fn find_rate(&self, kind: &str) -> f64 {
         self.rates.get(kind).copied().unwrap_or_default()
     }
@@ -93,31 +99,40 @@ impl ClusterBaseline {
         self.errors.contains_key(kind)
     }
 
-    /// The part of `now` that the cluster did not have. That is all of it if the kind is new or far more frequent, and else the
-    /// share of new listeners, and of clients that are new or far more often refused. `periods` has how long each migrated broker has counted.
-    pub(super) fn find_new_part(&self, kind: &str, now: &KindTally, periods: &[Duration]) -> Option<KindTally> {
-        let Some(before) = self.errors.get(kind) else { return Some(now.clone()) };
+    /// The part of the `current` refusals that the baseline does not explain, if there is one. The first case that
+    /// applies:
+    /// - the kind of error is new: all of them;
+    /// - some clients are new, or are refused far more often: those clients' refusals;
+    /// - some listeners are new: the refusals, with only those listeners;
+    /// - the total is far higher: all of them.
+    ///
+    /// `periods` has, for each migrated broker, how long it has been counting.
+    pub(super) fn find_new_part(&self, kind: &str, current: &KindTally, periods: &[Duration]) -> Option<KindTally> {
+        let Some(before) = self.errors.get(kind) else { return Some(current.clone()) };
         let count_max = self.estimate_count_max(kind, before, periods);
-        let mut new = now.clone();
-        // Only a log names clients, so for other kinds none is known from before.
+        let mut new = current.clone();
+        // A client that the baseline does not name is only new if brokers log this kind of error. For other kinds the
+        // baseline can't name any client.
         new.clients.retain(|identity, (_, count)| {
             let Some(share) = before.find_share(identity) else { return is_logged(kind) };
             count.is_some_and(|count| count as f64 > share * count_max)
         });
         if !new.clients.is_empty() {
             let shares: Option<u64> = new.clients.values().map(|(_, count)| *count).sum();
-            new.count = shares.unwrap_or(now.count);
+            new.count = shares.unwrap_or(current.count);
             return Some(new);
         }
         new.listeners.retain(|name| !before.listeners.contains(name));
         if !new.listeners.is_empty() {
             return Some(new);
         }
-        if now.count as f64 > count_max { Some(now.clone()) } else { None }
+        if current.count as f64 > count_max { Some(current.clone()) } else { None }
     }
 
-    /// How many refusals of an old kind the past explains. Many clients may share an address, so one mistyped password must not
-    /// excuse a night of failures. But a nightly job has all of its refusals at once, so each broker may have as many as before.
+    /// The highest number of refusals of a known kind that the baseline explains. There is a limit, because many
+    /// clients may share an address, and one mistyped password must not excuse a night of failures. The limit grows
+    /// with time, but is at least the earlier count for each broker, because a nightly job has all of its refusals at
+    /// once.
     fn estimate_count_max(&self, kind: &str, before: &KindTally, periods: &[Duration]) -> f64 {
         if !self.has_counters || periods.iter().any(Duration::is_zero) {
             return f64::INFINITY;

@@ -7,19 +7,21 @@ use crate::port::FAILED_LOGIN;
 pub(super) enum ErrorClass {
     /// The ordinary answer to a question, however often it comes.
     Answer,
-    /// The same, but old releases gave that answer without an error, and an application may rely on that.
+    /// Also an ordinary answer, but old releases gave it without an error code, and an application may rely on that.
     ChangedAnswer,
-    /// Any restart or rebalance causes it, and clients deal with it by themselves. It counts if it is frequent and lasts.
+    /// Any restart or rebalance causes it, and clients recover by themselves. It only counts as harm if it is frequent
+    /// and lasts.
     Routine,
-    /// Clients try again. It counts if it keeps coming.
+    /// Clients retry the request. It only counts as harm if it keeps coming.
     Retriable,
-    /// The client has failed. A single one counts. An error that we don't know is one too.
+    /// The client's request has failed, so a single one counts as harm. Errors that we don't know are in this class
+    /// too.
     Refusal,
 }
 
-/// By the end of their kinds.
+/// The kinds of [`ErrorClass::Answer`], matched as suffixes.
 const ANSWERS: [&str; 10] = [
-    // There was nothing to do. On ZooKeeper only the controller said so.
+    // There was nothing to do. In ZooKeeper mode only the controller gave these answers.
     "CreatePartitions.INVALID_PARTITIONS",
     "CreateTopics.TOPIC_ALREADY_EXISTS",
     "DeleteTopics.UNKNOWN_TOPIC_OR_PARTITION",
@@ -38,7 +40,8 @@ const ANSWERS: [&str; 10] = [
 /// Old releases describe a group that does not exist as dead or empty (KIP-1043).
 const CHANGED_ANSWERS: [&str; 2] = ["DescribeGroups.GROUP_ID_NOT_FOUND", "OffsetFetch.GROUP_ID_NOT_FOUND"];
 
-/// By the end of their kinds. Kafka does not call the last two sets retriable, because the client must do more than ask again.
+/// The kinds of [`ErrorClass::Routine`], matched as suffixes. Kafka does not call the last two groups retriable,
+/// because the client must do more than repeat its request.
 const ROUTINE: [&str; 33] = [
     // A leader or a coordinator has moved, or is not ready yet.
     ".COORDINATOR_LOAD_IN_PROGRESS",

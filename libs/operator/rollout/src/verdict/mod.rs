@@ -1,8 +1,10 @@
-//! The roll call of the clients (`docs/design/verdict.md`). It joins what the controllers have seen with what only the brokers'
-//! machines show: refusals, and the clients' software.
+//! The roll call of the clients (`docs/design/verdict.md`). It combines what the controllers have seen with what only
+//! the brokers' machines show: refusals, and the clients' software.
 //!
-//! This file reads the servers, and `records` the operator's folder. The rest is pure: a `tally` of each broker is compared with
-//! the `baseline`, each kind of error by its `error_class`, and the result is put into `rows`, among them those about `software`, and their `wording`.
+//! This file reads the servers, and `records` reads and writes the operator's folder. The other modules do no IO:
+//! - `tally` sums up each broker's errors, and `baseline` compares them with those from before the restarts;
+//! - `error_class` and `frequent` decide which errors mean harm;
+//! - `rows` and `software` turn the result into the rows of the roll call, and `wording` into text.
 
 mod baseline;
 mod error_class;
@@ -33,7 +35,7 @@ use crate::port::timed::WORK;
 use crate::port::{ClientCounters, ClientReading};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
-/// How many names a row has after a restart, and in a whole roll call.
+/// How many names a row shows: in the verdict after a restart, and in a full roll call.
 const BRIEF_NAMES_MAX: usize = 3;
 const NAMES_MAX: usize = 10;
 
@@ -74,7 +76,8 @@ impl Rollout<'_> {
         Ok(())
     }
 
-    /// Keeps that roll call for the report. It is taken again if a question has been on the screen since, perhaps for an hour.
+    /// Saves the roll call of [`Self::show_last_roll_call`] for the report. If the operator has been asked a question
+    /// since, it is taken again, because the question may have been on the screen for an hour.
     ///
     /// # Errors
     /// As [`Self::show_last_roll_call`].
@@ -114,13 +117,15 @@ impl Rollout<'_> {
         Some(roll_call)
     }
 
+    /// Fails if this roll call shows harm. The error does not advise a rollback, which is no longer possible.
+    ///
     /// # Errors
     /// Blocked: clients are harmed, and that is not accepted.
     pub(crate) fn refuse_harm_after_finalization(&self, roll_call: &RollCall) -> Result<(), Failure> {
         refuse_unaccepted(roll_call, false)
     }
 
-    /// [`Self::judge_restart`] by a survey.
+    /// Calls [`Self::judge_restart`] with the report in `survey`, if it has one.
     pub(crate) async fn judge_surveyed_restart(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let Some(report) = survey.roll() else { return Ok(()) };
         self.judge_restart(report, None).await
@@ -137,7 +142,8 @@ impl Rollout<'_> {
         }
         let Some(id) = report.clients.broker else { return Ok(()) };
         report.clients.check()?;
-        // A broker that is down must be started whatever the clients get.
+        // While a restart is under way, the roll call must not stop the run: a broker that is down must be started in
+        // any case.
         if report.clients.is_restarting || self.verdicts.borrow().broker == Some(id) {
             return Ok(());
         }
@@ -194,7 +200,7 @@ impl Rollout<'_> {
         roll_call
     }
 
-    /// `status` must work in a folder that it can't write to.
+    /// A failure to save is only a warning, because `status` must work in a folder that it can't write to.
     fn warn_if_unsaved(&self, saved: Result<(), Failure>) {
         if let Err(failure) = saved {
             self.console.print(&format!("WARNING: counts of refusals were not kept for later commands: {failure}"));
@@ -207,7 +213,8 @@ impl Rollout<'_> {
             .await
     }
 
-    /// Reads these brokers, and again for as long as one of their errors may be frequent.
+    /// Adds the readings of these brokers to `evidence`. A broker is read again for as long as one of its errors may be
+    /// frequent.
     async fn add_brokers(
         &self,
         occasion: RollCallOccasion,
@@ -246,6 +253,7 @@ impl Rollout<'_> {
         evidence
     }
 
+    /// Finds the errors that keep coming at each broker. Those that are accepted, or reported as refusals, are skipped.
     async fn add_frequent_errors(
         &self,
         occasion: RollCallOccasion,
@@ -274,7 +282,8 @@ impl Rollout<'_> {
         evidence
     }
 
-    /// Returns those that keep coming. If the broker stops answering, they are judged at the next roll call.
+    /// Reads a broker a few more times, and returns the suspects that keep coming. If it stops answering, none is
+    /// returned, and they are judged at the next roll call.
     async fn watch_suspects(
         &self,
         id: NodeId,
@@ -287,12 +296,14 @@ impl Rollout<'_> {
             if suspects.is_empty() {
                 break;
             }
-            if pause > READ_AGAIN_AFTER[0] {
+            let is_after_first_pause = pause > READ_AGAIN_AFTER[0];
+            if is_after_first_pause {
                 let kinds = Vec::from_iter(suspects.keys().cloned()).join(", ");
                 self.console
                     .print_event(&format!("waiting to see whether broker {id} keeps returning these errors: {kinds}"));
             }
-            // A reading takes seconds, and they count, because only the time between two readings matters.
+            // The seconds that a reading takes count towards the pause, because only the time between two readings
+            // matters.
             sleep_until(read_at + pause).await;
             read_at = Instant::now();
             let Ok(ClientReading { counters: Ok(later), .. }) = self.read_clients(id).await else {
@@ -305,6 +316,7 @@ impl Rollout<'_> {
     }
 }
 
+/// Whether there is anything to judge: the cluster is going forward, and at least one broker is in KRaft mode.
 fn is_judged(report: &RollReport) -> bool {
     report.direction == RollDirection::Forward && !report.list(RollPlace::is_migrated).is_empty()
 }

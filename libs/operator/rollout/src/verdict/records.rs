@@ -1,4 +1,5 @@
-//! What the operator's folder keeps about the clients. Each broker has its own files, so that two commands at once lose no baseline.
+//! The records about the clients in the operator's folder. Each broker has its own files, so that two concurrent
+//! commands can't overwrite each other's baselines.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ impl KeptRollCall {
     }
 }
 
-/// What each controller has counted, by its machine. It outlasts the controllers.
+/// The file with each controller's counts, by the name of its machine. It keeps them after the controllers are gone.
 const CONTROLLERS: &str = "controllers.json";
 
 fn name_baseline(id: NodeId) -> String {
@@ -49,7 +50,7 @@ fn name_history(id: NodeId) -> String {
 }
 
 impl Rollout<'_> {
-    /// A file that can't be understood counts as missing, which the roll call shows.
+    /// Loads a record. A file that can't be parsed counts as missing, which the roll call then reports.
     fn load<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         serde_json::from_slice(&self.console.read_client_record(name)?).ok()
     }
@@ -58,7 +59,8 @@ impl Rollout<'_> {
         self.console.save_client_record(name, &serde_json::to_vec(record).map_err(Failure::from_error)?)
     }
 
-    /// Keeps what a broker on ZooKeeper shows, and forgets what it has shown in KRaft mode before a rollback.
+    /// Saves the reading of a broker in ZooKeeper mode as its baseline. Its history in KRaft mode, which an attempt
+    /// that was rolled back may have left, is cleared.
     pub(crate) fn save_baseline(
         &self,
         id: NodeId,
@@ -101,7 +103,8 @@ impl Rollout<'_> {
         self.save(CONTROLLERS, counts)
     }
 
-    /// It is kept as an entry of the audit log, with which it gets into the report.
+    /// Saves a roll call in the format of an audit log entry, so that it reaches the report together with the audit
+    /// log.
     pub(crate) fn save_roll_call(&self, which: KeptRollCall, roll_call: RollCall) -> Result<(), Failure> {
         let entry = AuditEntry {
             at_ms: self.console.read_clock().0,

@@ -1,4 +1,4 @@
-//! Makes the roll call from all that was read. Pure.
+//! Builds the roll call from the evidence that was read. It does no IO.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,33 +27,34 @@ pub(super) enum RollCallOccasion {
     Restart(NodeId),
     /// The operator asks, or the migration ends.
     Inquiry,
-    /// The point of no return is next. What could not be counted, and what Kafka will refuse, must be accepted now.
+    /// The finalization is next. The operator must now accept any refusals that could not be counted, and any requests
+    /// that Kafka 4 will refuse.
     Finalization,
 }
 
 /// What is known of one broker in KRaft mode.
 #[derive(Debug)]
 pub(super) struct BrokerEvidence {
-    /// What it shows now, or why its machine does not say.
+    /// Its current reading, or why that could not be taken.
     pub(super) reading: Result<ClientReading, String>,
-    /// With all earlier readings.
+    /// The totals of this reading and all earlier ones.
     pub(super) total: ClientTally,
-    /// Whether it was restarted between two of these.
+    /// Whether the broker was restarted between two readings, so that some counts are lost.
     pub(super) has_gap: bool,
     /// Its errors that keep coming.
     pub(super) frequent: SuspectErrors,
 }
 
-/// All that was read.
+/// Everything that was read for a roll call.
 #[derive(Debug, Default)]
 pub(super) struct ClientEvidence {
     pub(super) baseline: ClusterBaseline,
     pub(super) brokers: BTreeMap<NodeId, BrokerEvidence>,
-    /// What each controller has said last, by its machine.
+    /// The latest counts of each controller, by the name of its machine.
     pub(super) controllers: BTreeMap<String, ClientRequestCounts>,
-    /// The machines of those that have not answered now.
+    /// The machines of the controllers that did not answer this time.
     pub(super) silent_controllers: Vec<String>,
-    /// `None` after the finalization.
+    /// What the active controller has seen of topics and groups; `None` after the finalization.
     pub(super) verdict: Option<ClientVerdict>,
 }
 
@@ -93,7 +94,8 @@ fn describe_clients(tally: &KindTally) -> String {
     abbreviate_list(tally.clients.values().map(|(client, _)| client.describe()), NAMED_MAX, tally.clients.len())
 }
 
-/// A refusal is accepted for each client that is known, so that the next client with the same fate stops the migration again.
+/// The acceptances that a refusal needs: one for each known client, so that the next client to be refused in the same
+/// way stops the migration again.
 fn list_acceptances(code: Code, kind: &str, tally: &KindTally) -> Vec<Acceptance> {
     if tally.clients.is_empty() {
         return vec![Acceptance::new(code, kind)];
@@ -118,7 +120,7 @@ impl ClientEvidence {
         RollCall { evidence: self.describe_evidence(), rows }
     }
 
-    /// The refusals that the cluster did not have, by kind.
+    /// The refusals that the cluster did not have before the restarts, by kind.
     pub(super) fn list_new_refusals(&self) -> BTreeMap<String, KindTally> {
         let periods = Vec::from_iter(self.brokers.values().map(|broker| broker.total.counted_for));
         let mut new = BTreeMap::new();
@@ -141,7 +143,8 @@ impl ClientEvidence {
                 all.entry(kind.clone()).or_default().brokers.push(*id);
             }
         }
-        // A request that a broker has forwarded is counted by a controller too.
+        // Take the maximum instead of the sum, because a request that a broker has forwarded is counted by a controller
+        // too.
         for (kind, tally) in at_brokers {
             all.entry(kind.clone()).or_default().tally.merge(&tally, u64::max);
         }
@@ -178,9 +181,9 @@ impl ClientEvidence {
         rows
     }
 
-    /// Why errors that are not a fault may have harmed a client all the same.
+    /// For errors that don't count as harm: why they may still have harmed a client, if they may.
     fn describe_doubt(&self, kind: &str, errors: &ClusterTally) -> Option<String> {
-        // Those have a row of their own.
+        // Frequent errors have a row of their own.
         if self.brokers.values().any(|broker| broker.frequent.contains_key(kind)) {
             return None;
         }
@@ -235,6 +238,7 @@ impl ClientEvidence {
         }
         let mut rows = Vec::new();
         for (kind, (brokers, rate)) in by_kind {
+            // The rates are per second, and are shown per minute.
             let before = match self.baseline.find_rate(kind) * 60.0 {
                 ..0.5 => "hardly ever came before the restarts".to_owned(),
                 rate => format!("came at most {rate:.0} times a minute at a broker before the restarts"),

@@ -42,9 +42,10 @@ impl ClientEvidence {
             missing.retain(|software| {
                 self.baseline.connected.get(&id).is_some_and(|before| before.contains_key(software))
             });
-            if let Some(now) = self.brokers.get(&id) {
-                missing
-                    .retain(|software| !now.total.served.contains(software) && !now.total.doubtful.contains(software));
+            if let Some(broker) = self.brokers.get(&id) {
+                missing.retain(|software| {
+                    !broker.total.served.contains(software) && !broker.total.doubtful.contains(software)
+                });
             }
             rows.push(make_row(
                 NotSeen,
@@ -62,7 +63,8 @@ impl ClientEvidence {
         rows
     }
 
-    /// The software at these listeners that may be what is refused, each with its connections to the migrated brokers.
+    /// Describes the software at these listeners that may be the one being refused, because it has lost connections.
+    /// Each comes with its connections to the migrated brokers, before and now.
     pub(super) fn describe_suspect_software(&self, listeners: &BTreeSet<String>) -> Vec<String> {
         let mut suspects = Vec::new();
         for software in
@@ -86,7 +88,8 @@ impl ClientEvidence {
         all.filter(|(connected, _)| connected == software).map(|(_, count)| count).sum()
     }
 
-    /// Beside logins that have always failed, such as those of a health check, a connection is taken for a proof.
+    /// The software that is known to have logged in. At a listener where logins have always failed, as those of a
+    /// health check do, an open connection is taken as proof of a login.
     fn list_logged_in_software(&self) -> SoftwareSet<'_> {
         let newly_failing = self.list_new_refusals().remove(FAILED_LOGIN).unwrap_or_default().listeners;
         let mut logged_in = SoftwareSet::new();
@@ -104,13 +107,14 @@ impl ClientEvidence {
         logged_in
     }
 
-    /// The software that has connected, and was never seen to get past a login that fails for some.
+    /// The software that has connected to a listener where some logins fail, and was never seen to get past the login.
     fn list_doubtful_software(&self) -> SoftwareSet<'_> {
         let connected: SoftwareSet<'_> = self.brokers.values().flat_map(|broker| &broker.total.doubtful).collect();
         &connected - &self.list_logged_in_software()
     }
 
-    /// A client that sees that Kafka 4 lacks a version does not send it, so it fails without a refusal.
+    /// Why this software fails with Kafka 4, if it is known to. No broker would show that: a client that sees that its
+    /// request version is unsupported never sends the request, so it fails without a refusal.
     fn find_fault_without_trace(&self, software: &ClientSoftware) -> Option<&'static str> {
         if self.list_counters().any(|counters| counters.release.starts_with("3.")) {
             return None;

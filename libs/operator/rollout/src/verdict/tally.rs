@@ -1,4 +1,4 @@
-//! Totals of what clients got at a broker, which outlast its process and the rotation of its log. Pure.
+//! Totals of the errors and clients at a broker, which survive its restarts and the rotation of its log. It does no IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::port::{ClientReading, FAILED_LOGIN, RefusedClient};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct KindTally {
     pub(super) count: u64,
-    /// Only for failed logins.
+    /// The listeners at which they happened; only known for failed logins.
     pub(super) listeners: BTreeSet<String>,
     /// The clients that are known, by their identities, each with its share of the count if that is known too.
     pub(super) clients: BTreeMap<String, (RefusedClient, Option<u64>)>,
@@ -38,14 +38,15 @@ impl KindTally {
         tally
     }
 
-    /// The part of the known clients' refusals that this client has had, from 0 to 1. `None` if it is not one of them.
+    /// This client's share of the known clients' refusals, from 0 to 1; `None` if it is not a known client.
     pub(super) fn find_share(&self, identity: &str) -> Option<f64> {
         let (_, own) = self.clients.get(identity)?;
         let all: u64 = self.clients.values().filter_map(|(_, count)| *count).sum();
         Some(own.unwrap_or(all).max(1) as f64 / all.max(1) as f64)
     }
 
-    /// Takes another tally in. Two counts of the same thing become what `join` makes of them.
+    /// Merges `other` into this tally. `join` combines two counts: `max` if both have counted the same events, and a
+    /// sum otherwise.
     pub(super) fn merge(&mut self, other: &Self, join: fn(u64, u64) -> u64) {
         self.count = join(self.count, other.count);
         self.listeners.extend(other.listeners.iter().cloned());
@@ -59,7 +60,7 @@ impl KindTally {
     }
 }
 
-/// What clients got at one broker.
+/// The errors and the clients' software at one broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClientTally {
     /// For how long its metrics have counted.
@@ -67,7 +68,7 @@ pub(super) struct ClientTally {
     pub(super) errors: BTreeMap<String, KindTally>,
     /// The software that has got past the login.
     pub(super) served: BTreeSet<ClientSoftware>,
-    /// The software that has connected to a listener at which logins fail, and may be what is refused there.
+    /// The software that has connected to a listener at which logins fail, and that may be the one being refused.
     pub(super) doubtful: BTreeSet<ClientSoftware>,
 }
 
@@ -82,7 +83,8 @@ impl ClientTally {
             if let Some(logins) = tally.errors.get_mut(FAILED_LOGIN) {
                 logins.listeners.clone_from(&counters.listeners_with_failed_logins);
             }
-            // A client that is refused has a connection too, for a moment.
+            // A connection only proves a login while no logins are failing, because a client that is refused also has
+            // one for a moment.
             let are_logins_failing = counters.errors.get(FAILED_LOGIN).is_some_and(|logins| logins.minute_rate > 0.0);
             for (software, connections) in counters.connections.iter().filter(|(software, _)| software.is_named()) {
                 let has_any_login_failed = counters.listeners_with_failed_logins.contains(&software.listener);
@@ -94,7 +96,8 @@ impl ClientTally {
             }
         }
         for (kind, clients) in reading.log.iter().flat_map(|log| &log.refusals) {
-            // An authorizer also logs some denials that no response shows.
+            // Skip a denial that the metrics don't have, because an authorizer also logs some that never appear in a
+            // response.
             if is_denial(kind) && reading.counters.is_ok() && !tally.errors.contains_key(kind) {
                 continue;
             }
@@ -124,6 +127,7 @@ impl ClientTally {
 pub(super) struct BrokerHistory {
     /// The sum of its earlier processes.
     ended: ClientTally,
+    /// Identifies the process that `current` belongs to.
     process: String,
     current: ClientTally,
     /// Whether a process has ended. What it counted after its last reading is lost.
@@ -133,7 +137,9 @@ pub(super) struct BrokerHistory {
 impl BrokerHistory {
     pub(super) fn note(&mut self, reading: &ClientReading) {
         if reading.process != self.process {
-            self.has_gap |= !self.process.is_empty();
+            if !self.process.is_empty() {
+                self.has_gap = true;
+            }
             self.ended = self.sum();
             self.current = ClientTally::default();
             self.process.clone_from(&reading.process);

@@ -3,10 +3,10 @@
 use control_protocol::verdict::{ClientAnswer, RollCall, RollCallRow};
 use diagnostics::{Code, Failure, OperatorAction};
 
-/// How many rows a refusal spells out.
+/// How many rows an error message spells out.
 const REASONS_MAX: usize = 10;
 
-/// How many names each of these has.
+/// How many names it shows for each of those rows.
 const NAMES_MAX: usize = 3;
 
 /// The result in a few words. It never says that all is well, because some clients may not have been seen.
@@ -27,6 +27,8 @@ pub(super) fn format_row(row: &RollCallRow, names_max: usize) -> String {
     format!("  {:<8}  {}", row.answer.label(), row.describe(names_max))
 }
 
+/// Fails if the roll call has a blocking row that the operator has not accepted.
+///
 /// # Errors
 /// Blocked, with each row that must be accepted. Each gets its own flag, so that accepting one does not accept all.
 pub(super) fn refuse_unaccepted(roll_call: &RollCall, can_be_undone: bool) -> Result<(), Failure> {

@@ -1,9 +1,12 @@
-//! A copy, and a comparison of ZooKeeper with the log.
+//! Describes the copy of the metadata, and a comparison of ZooKeeper with the log.
 
 use control_protocol::{CopyReport, FamilyReport, VerifyReport};
 use metadata_core::foreign_text::abbreviate_list;
 
 use crate::wording::counted;
+
+/// How many entries of a long list are shown.
+const SHOWN_MAX: usize = 10;
 
 /// What was copied, and how long that took.
 pub fn describe_copy(copy: &CopyReport) -> Vec<String> {
@@ -24,8 +27,8 @@ pub fn describe_copy(copy: &CopyReport) -> Vec<String> {
     }
     if copy.warning_count > 0 {
         lines.push(format!("  {}:", counted(copy.warning_count, "warning")));
-        lines.extend(copy.warnings.iter().take(10).map(|warning| format!("    {warning}")));
-        if copy.warning_count > 10 {
+        lines.extend(copy.warnings.iter().take(SHOWN_MAX).map(|warning| format!("    {warning}")));
+        if copy.warning_count > SHOWN_MAX as u64 {
             lines.push("    ... (`status --json` lists more)".to_owned());
         }
     }
@@ -56,7 +59,7 @@ pub fn describe_comparison(report: &VerifyReport) -> Vec<String> {
     lines.extend(report.changing.iter().map(|path| format!("kept changing, so not compared: {path}")));
     lines.extend(report.unknown.iter().map(|path| format!("not recognized, so not compared: {path}")));
     if !report.ignored_requests.is_empty() {
-        let paths = abbreviate_list(report.ignored_requests.iter(), 10, report.ignored_requests.len());
+        let paths = abbreviate_list(report.ignored_requests.iter(), SHOWN_MAX, report.ignored_requests.len());
         lines.push(format!("requests of tools that are ignored: {paths}"));
     }
     lines.extend(report.unrepresentable.iter().map(|what| format!("ZooKeeper can't hold {what}")));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::format_duration;
 
-/// A duration in words, for the difference of two clocks, which may be negative.
+/// Formats a duration in words. It may be the difference between two clocks, so a negative one is shown as zero.
 pub(super) fn format_millis(millis: i64) -> String {
     format_duration(Duration::from_millis(millis.max(0).cast_unsigned()))
 }

@@ -8,11 +8,11 @@ use metadata_core::foreign_text::ShellArgument as _;
 
 /// How an operator asks for an action.
 pub enum ActionUsage {
-    /// With these arguments.
+    /// By running `zk2kraft` with these arguments.
     Run(String),
-    /// With this flag, at any of these verbs.
+    /// By adding this flag to any of these verbs.
     Add(&'static str, &'static [&'static str]),
-    /// With this flag, at whichever verb was refused.
+    /// By repeating the refused command with this flag.
     Repeat(String),
 }
 

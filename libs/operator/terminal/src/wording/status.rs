@@ -12,6 +12,9 @@ use super::{describe_modes, format_duration};
 use super::{describe_remedy, labelled_lines};
 use crate::wording::{counted, ids};
 
+/// How many entries of a long list are shown.
+const SHOWN_MAX: usize = 10;
+
 /// Everything in the status of one controller. `now_ms` counts from 1970.
 pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     let mut lines = describe_state(status, now_ms);
@@ -99,12 +102,12 @@ fn describe_zookeeper_lag(status: &StatusReport) -> Vec<String> {
 /// Where ZooKeeper and the log differ, and what others have written to ZooKeeper.
 fn describe_zookeeper_problems(status: &StatusReport) -> Vec<String> {
     let mut lines = Vec::new();
-    lines.extend(status.unrepresentable.iter().take(10).map(|what| format!("  ZooKeeper can't hold {what}")));
-    if status.unrepresentable_count > 10 {
+    lines.extend(status.unrepresentable.iter().take(SHOWN_MAX).map(|what| format!("  ZooKeeper can't hold {what}")));
+    if status.unrepresentable_count > SHOWN_MAX as u64 {
         lines.push("  ... (`status --json` lists more)".to_owned());
     }
 
-    for HeldBackReport { path, reason, next } in status.held_back.iter().take(10) {
+    for HeldBackReport { path, reason, next } in status.held_back.iter().take(SHOWN_MAX) {
         lines.push(format!("HELD BACK in ZooKeeper, where brokers in KRaft mode don't see it: {path}: {reason}"));
         lines.push(format!("  next: {next}"));
     }
@@ -114,17 +117,19 @@ fn describe_zookeeper_problems(status: &StatusReport) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if status.held_back_count > 10 {
-        lines.push(format!("  ... and {} more (`status --json` lists them)", status.held_back_count - 10));
+    if status.held_back_count > SHOWN_MAX as u64 {
+        lines
+            .push(format!("  ... and {} more (`status --json` lists them)", status.held_back_count - SHOWN_MAX as u64));
     }
 
-    for IgnoredRequestReport { path, reason, next } in status.ignored_requests.iter().take(10) {
+    for IgnoredRequestReport { path, reason, next } in status.ignored_requests.iter().take(SHOWN_MAX) {
         let next = describe_remedy(next);
         lines.push(format!("IGNORED: {path}: {reason}"));
         lines.push(format!("  next: {next}"));
     }
-    if status.ignored_requests.len() > 10 {
-        lines.push(format!("  ... and {} more (`status --json` lists them)", status.ignored_requests.len() - 10));
+    if status.ignored_requests.len() > SHOWN_MAX {
+        lines
+            .push(format!("  ... and {} more (`status --json` lists them)", status.ignored_requests.len() - SHOWN_MAX));
     }
 
     if status.hold_given_up {
@@ -138,7 +143,7 @@ fn describe_zookeeper_problems(status: &StatusReport) -> Vec<String> {
 
 fn describe_brokers(status: &StatusReport) -> Vec<String> {
     let mut lines = Vec::new();
-    // Without a process `/brokers/ids` was not read.
+    // `/brokers/ids` is only read by a running controller.
     if status.process.is_some() {
         lines.push(format!("brokers in /brokers/ids: {}", ids(status.brokers.iter().map(|broker| broker.id))));
     }

@@ -8,7 +8,8 @@ use metadata_core::foreign_text::{PrintableText, ShellArgument as _};
 /// How many acceptances a flag spells out.
 const SPELLED_MAX: usize = 8;
 
-/// The flag that accepts all these, ready for a shell. A long list is cut short, with a hint.
+/// The `--accept` flag for all of these acceptances, quoted for a shell. Of a long list only the first is spelled out,
+/// followed by a hint.
 pub fn format_acceptances<'a>(all: impl IntoIterator<Item = &'a Acceptance>) -> String {
     let all = Vec::from_iter(BTreeSet::from_iter(all).into_iter().map(ToString::to_string));
     let (spelled, hint) = match all.len() {

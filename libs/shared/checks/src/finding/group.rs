@@ -1,4 +1,4 @@
-//! Findings that say the same thing of several brokers, topics and the like, reported once.
+//! Groups findings that say the same thing about several brokers, topics and the like, so that it is reported once.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,20 +15,20 @@ use crate::format_acceptances;
 pub struct FindingGroup<'a> {
     /// The kind of the findings, which also has their severity.
     pub code: Code,
-    /// What they concern, in order. It is never empty, and has subjects of one kind.
+    /// The subjects of the findings, sorted. There is at least one, and all are of the same kind.
     pub subjects: BTreeSet<&'a FindingSubject>,
     /// What is wrong with each of them.
     pub cause: &'a str,
     /// What to do; empty if nothing must be done.
     pub remedy: &'a str,
-    /// What accepts all of them; empty if they can't be accepted.
+    /// The acceptances that together cover all of the findings; empty if they can't be accepted.
     pub accept: BTreeSet<&'a Acceptance>,
-    /// Everything that the cause only counts.
+    /// The full list of the things of which the cause only gives a count, such as partitions.
     pub affected: Vec<&'a str>,
 }
 
 impl FindingGroup<'_> {
-    /// What they concern, in a few words.
+    /// Names the subjects in a few words.
     pub fn describe_subjects(&self) -> String {
         PrintableText(summarize_subjects(&self.subjects)).to_string()
     }
@@ -45,18 +45,19 @@ impl FindingGroup<'_> {
     pub fn text(&self) -> String {
         let Self { code, cause, remedy, .. } = self;
         let cause = cause.replace('\n', "\n    ");
-        let mut ways = String::new();
+        let mut options = String::new();
         if !remedy.is_empty() {
-            ways += &format!("\n    -> {}", remedy.replace('\n', "\n       "));
+            options += &format!("\n    -> {}", remedy.replace('\n', "\n       "));
         }
         if let Some(acceptance) = self.describe_acceptance() {
-            ways += &format!("\n    -> {acceptance}");
+            options += &format!("\n    -> {acceptance}");
         }
-        format!("{:<7}  {}  {}\n    {cause}{ways}", code.severity().name(), code.name(), self.describe_subjects())
+        format!("{:<7}  {}  {}\n    {cause}{options}", code.severity().name(), code.name(), self.describe_subjects())
     }
 }
 
-/// Groups findings. The ones that hurt most come first; of the same code, those that concern most.
+/// Groups findings. The groups are sorted by code, with the most serious first. Within one code, the group with the
+/// most subjects comes first.
 pub fn group_findings(findings: &[Finding]) -> Vec<FindingGroup<'_>> {
     let mut groups = BTreeMap::new();
     for Finding { code, subject, cause, remedy, accept, affected, .. } in findings {

@@ -25,14 +25,16 @@ pub struct Finding {
     pub code: Code,
     /// What it concerns, for example a broker or a znode.
     pub subject: FindingSubject,
-    /// What is wrong with it. This does not name the subject, and reads the same for several of them, so that [`group_findings`]
-    /// can say it once.
+    /// What is wrong with the subject. The text does not name the subject, and reads the same for one subject as for
+    /// many, so that [`group_findings`] can report it once.
     pub cause: String,
-    /// What to do; empty if nothing must be done. The same holds for it.
+    /// What to do; empty if nothing must be done. Like the cause, it does not name the subject.
     pub remedy: String,
-    /// What the operator has to accept to go on in spite of it; empty if it is not a blocker, or must be repaired.
+    /// What the operator has to accept in order to continue despite this finding. Empty if the finding is not a
+    /// blocker, or if it can't be accepted and must be repaired.
     pub accept: Vec<Acceptance>,
-    /// Everything that the cause only counts, such as the partitions of a broker that is down.
+    /// The full list of the things of which the cause only gives a count, such as the partitions of a broker that is
+    /// down.
     pub affected: Vec<String>,
     /// The files that the remedy names.
     #[serde(skip)]
@@ -61,7 +63,8 @@ impl Finding {
         Self::with_lines(code, subject.into(), cause, remedy)
     }
 
-    /// Cause and remedy on one line, without a semicolon, at which lists of reasons are split.
+    /// The cause and the remedy on one line. Semicolons become commas, because lists of reasons are split at
+    /// semicolons.
     pub fn sentence(&self) -> String {
         let words: Vec<_> = [self.cause.as_str(), &self.remedy]
             .iter()
@@ -87,13 +90,14 @@ impl Finding {
         }
     }
 
-    /// The same finding, which is accepted for these things in place of its subject.
+    /// Makes the operator accept this finding by the names of these `things`, instead of the name of its subject.
     #[must_use]
     pub fn accepted_for(self, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
         Self { accept: things.into_iter().map(|thing| Acceptance::new(self.code, thing)).collect(), ..self }
     }
 
-    /// Its code for programs, as `CODE:THING` unless the subject is only a description.
+    /// The finding's code in machine-readable output: `CODE:THING`, or just `CODE` if the subject is a directory or
+    /// free text.
     pub fn format_code(&self) -> String {
         match &self.subject {
             FindingSubject::Broker { .. }
@@ -106,7 +110,7 @@ impl Finding {
         }
     }
 
-    /// Whether the operator has accepted all of it.
+    /// Whether the operator has given every acceptance that this finding requires.
     pub fn is_accepted(&self, accepted: &AcceptedFindings) -> bool {
         !self.accept.is_empty() && self.accept.iter().all(|acceptance| accepted.includes(acceptance))
     }

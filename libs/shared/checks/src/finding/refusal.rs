@@ -19,7 +19,7 @@ pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
         .whys(groups.iter().map(|group| format!("{}: {}", group.describe_subjects(), group.cause)));
     let failure = failure.with_codes(found.iter().map(Finding::format_code));
     // One remedy may fix several causes.
-    let mut told = BTreeSet::new();
-    let remedies = groups.iter().map(|group| group.remedy).filter(|remedy| told.insert(*remedy));
+    let mut listed = BTreeSet::new();
+    let remedies = groups.iter().map(|group| group.remedy).filter(|remedy| listed.insert(*remedy));
     Err(remedies.fold(failure, Failure::next))
 }

@@ -9,14 +9,14 @@ use serde::{Serialize, Serializer};
 /// How many subjects are listed in full; a larger group is summarized by its count.
 const IN_FULL_MAX: usize = 3;
 
-/// What a finding concerns. Subjects of one kind are in the order in which people look for them: broker 2 before 10.
+/// What a finding is about. Subjects of one kind sort as people expect, so broker 2 comes before broker 10.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FindingSubject {
-    /// A broker, or something of it that has a name of its own, for example its configuration file.
+    /// A broker, or something that belongs to a broker and has its own name, such as its configuration file.
     Broker {
         /// The broker.
         id: NodeId,
-        /// The name if it stands alone.
+        /// The text that is shown when this subject is listed by name, such as "broker 2" or the file's path.
         name: String,
     },
     /// A topic.
@@ -32,12 +32,12 @@ pub enum FindingSubject {
 }
 
 impl FindingSubject {
-    /// Something of a broker that has a name of its own.
+    /// A subject that belongs to broker `id`, and is shown as `name`.
     pub(crate) fn of_broker(id: NodeId, name: impl Into<String>) -> Self {
         Self::Broker { id, name: name.into() }
     }
 
-    /// What several of them are called. Only subjects with the same word are grouped.
+    /// The plural noun for this kind of subject. Only subjects with the same noun are grouped.
     pub(super) fn plural(&self) -> &'static str {
         match self {
             Self::Broker { .. } => "brokers",
@@ -49,7 +49,7 @@ impl FindingSubject {
         }
     }
 
-    /// Its name in an acceptance, where a broker goes by its id.
+    /// The subject's name in an acceptance. For a broker that is its id.
     pub fn name_thing(&self) -> String {
         match self {
             Self::Broker { id, .. } => id.to_string(),
@@ -91,8 +91,8 @@ impl From<NodeId> for FindingSubject {
     }
 }
 
-/// Names subjects of one kind: a few in full, and many by their number. Of brokers all ids are there, because that is
-/// short, and because the one that is missing may matter.
+/// Names subjects of one kind. A few are listed in full, and many are summarized by their count. For brokers all ids
+/// are still given, as ranges, because that is short, and because it may matter which broker is not among them.
 pub fn summarize_subjects(subjects: &BTreeSet<&FindingSubject>) -> String {
     if subjects.len() <= IN_FULL_MAX {
         return subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");

@@ -1,5 +1,8 @@
-//! The rule for a broker that has replicas, and does not run. Everything that follows from that is in its one finding, because the remedies
-//! for the single symptoms lead in a circle: a partition without a leader can't be moved, and its deletion waits for that broker.
+//! The rule for a broker that has replicas, but is not running.
+//!
+//! All consequences are reported in one finding per broker, with the steps in order. Separate remedies for each symptom
+//! would send the operator in circles: a partition without a leader can't be moved, and deleting it waits for the
+//! missing broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,17 +27,18 @@ pub(super) fn list_absent_of_deletion(facts: &ClusterFacts, topic: &str) -> BTre
     facts.zookeeper.replicas_of_deletions.get(topic).map(|holders| holders - &facts.brokers.running).unwrap_or_default()
 }
 
-/// What waits for one broker.
+/// The partitions and deletions that are waiting for one absent broker.
 #[derive(Default)]
 struct BrokerAbsence<'a> {
-    /// All its partitions, with replicas on running brokers.
+    /// All of its partitions, each with the replicas that it would have on running brokers.
     moves: Vec<PlannedPartition<'a>>,
-    /// Those without a leader that have a replica on a running broker, which is out of sync.
+    /// Its partitions that have no leader, but have an out-of-sync replica on a running broker.
     outdated: Vec<PlannedPartition<'a>>,
-    /// How many have no replica on a running broker.
+    /// How many of its partitions have no replica on a running broker.
     lost: usize,
+    /// How many topic deletions are waiting for it.
     deletions: usize,
-    /// The names of all of these.
+    /// The names of all these partitions and topics.
     affected: Vec<String>,
 }
 
@@ -49,7 +53,7 @@ pub(super) fn absent_brokers(facts: &ClusterFacts) -> Vec<Finding> {
         if absent.is_empty() {
             continue;
         }
-        // With a replica to spare, so that the next `check` has no new finding for it.
+        // Plan one replica more than `min.insync.replicas`, so that the next `check` does not report too few replicas.
         let at_least =
             if facts.accepted.covers(Code::TooFewReplicas, topic) { 1 } else { min_in_sync.of_topic(topic) + 1 };
         let planned = (&**topic, number, planner.plan(partition, at_least));
@@ -93,7 +97,8 @@ impl BrokerAbsence<'_> {
 
         let mut steps = Vec::new();
         let mut files = Vec::new();
-        // This comes first, because an empty broker would be their leader, and the other replicas would drop all they have.
+        // The election comes first. Otherwise the empty stand-in broker would become the leader of these partitions,
+        // and the other replicas would truncate all their messages.
         if !self.outdated.is_empty() {
             let file = write_partitions(&format!("elect-without-broker-{id}.json"), &self.outdated);
             steps.push(format!(

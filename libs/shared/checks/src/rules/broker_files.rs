@@ -36,7 +36,8 @@ pub(super) fn log_directories(facts: &ClusterFacts) -> Vec<Finding> {
         found.push(Finding::new(Code::LogDirectory, subject, cause, remedy));
     }
 
-    // Kafka 2.8 writes the file only for some of its controller's requests, and ours send it those.
+    // Kafka 2.8 writes `partition.metadata` only on certain requests from its controller. Our controllers send those,
+    // so the missing files will be written after the takeover.
     let is_written_later = facts.brokers.old_release() == Some(BrokerRelease::V2_8)
         && facts.brokers.protocols.values().min().is_some_and(|oldest| *oldest >= ProtocolVersion::OLDEST_SUPPORTED);
     if !is_written_later {
@@ -77,21 +78,23 @@ pub(super) fn unsupported_directories(ClusterFacts { brokers, controllers, .. }:
     brokers.files.iter().filter(is_unsupported).map(finding).collect()
 }
 
-/// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection. Those
-/// of Kafka 4 also refuse a broker's next run until that time has passed, even after a clean stop
-/// (`ClusterControlManager.registerBroker`).
+/// Reports how the brokers' session timeout changes. In KRaft mode the controllers decide how long a broker may be
+/// silent, for example during a garbage collection. The controllers of Kafka 4 also refuse to register a restarted
+/// broker until that time has passed, even after a clean stop (`ClusterControlManager.registerBroker`).
 pub(super) fn changed_sessions(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
-    let new = controllers.broker_session.as_secs_f64();
+    let new_seconds = controllers.broker_session.as_secs_f64();
     let mut findings = Vec::new();
     for file in brokers.files.iter().filter(|file| file.config.get("process.roles").is_none()) {
-        let old = file.config.zookeeper_session().as_secs_f64();
+        let old_seconds = file.config.zookeeper_session().as_secs_f64();
         let mut effects = Vec::new();
-        if old > new {
-            effects.push(format!("a broker will lose its partitions after {new} s of silence, in place of {old} s"));
+        if old_seconds > new_seconds {
+            effects.push(format!(
+                "a broker will lose its partitions after {new_seconds} s of silence, in place of {old_seconds} s"
+            ));
         }
         if controllers.target == TargetRelease::Kafka4 {
             effects.push(format!(
-                "each restart will take at least {new} s, because Kafka 4 waits until the old session ends"
+                "each restart will take at least {new_seconds} s, because Kafka 4 waits until the old session ends"
             ));
         }
         if !effects.is_empty() {
@@ -120,7 +123,7 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
         report(Code::BrokerIdGenerated, cause.to_owned(), remedy);
     }
 
-    // Any controllers do, because only the broker's own settings are judged.
+    // The conversion needs a quorum. A dummy is enough, because only the broker's own settings are judged.
     let controller = NodeId(i32::MAX);
     let voters = QuorumVoters([(controller, "localhost:9093".to_owned())].into());
     let quorum = QuorumAddresses { node_id: controller, voters, data_dir: PathBuf::new() };
@@ -134,7 +137,7 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     }
 
     for (key, why) in find_ignored_settings(|key| config.get(key)) {
-        // The comparison with the controllers' settings reports plug-ins.
+        // Settings that are compared with the controllers', such as plug-ins, are reported by `shared_settings`.
         if !is_compared(key) {
             let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
             let remedy = "Apache Kafka's own controllers apply it again if it is in their kafka.properties";
@@ -142,12 +145,14 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
         }
     }
 
+    // If the operator gets a diff of this broker's file, that already shows which settings are dropped.
     let is_in_diff = facts
         .machines
         .iter()
         .any(|machine| machine.broker.is_some() && machine.broker == config.id() && !machine.changes.is_empty());
     if !is_in_diff {
-        // Some replacements are for the operator to choose, so only those count that the converted file has.
+        // A replacement is mentioned only if the converted file has it, because some are left for the operator to
+        // choose.
         let is_in_file = |line: &String| converted.get(line.split('=').next().unwrap_or(line)).is_some();
         for advice in config.advice() {
             let remedy = match advice.describe_replacements() {

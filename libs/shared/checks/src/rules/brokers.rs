@@ -11,8 +11,10 @@ use metadata_core::shell_command;
 use super::broker_settings::other_protocol_at;
 use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
-/// If neither the controllers nor a broker say which listener is the one between brokers, it looks at those that the controllers' file
-/// names, and at a broker's only one.
+/// Finds listeners that a broker has registered with another security protocol than their relay would use.
+///
+/// If neither the controllers nor any broker's settings say which listener is the inter-broker one, this checks the
+/// listeners that the controllers' file names, and a broker's listener if it has only one.
 pub(super) fn registered_protocol_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let is_relayed = |name: &String, is_only: bool| match &controllers.inter_broker_listener {
         _ if controllers.procedure != MigrationProcedure::OneRestart => false,
@@ -37,8 +39,9 @@ pub(super) fn unknown_settings(ClusterFacts { brokers, controllers, machines, ..
     let denied = brokers.denied.iter().map(|(id, words)| {
         Finding::new(Code::DescribeDenied, *id, format!("it refuses DescribeConfigs: {words}"), remedy)
     });
-    // With the machines, the controllers' real login was used, so it is no excuse that a broker's file is known. If some brokers
-    // answer, the others may only be slow, or hidden from the operator's machine.
+    // If the machines were read, the query used the controllers' real login, so a failure counts even if the broker's
+    // file is known. It is less serious if some brokers did answer, because the others may only be slow, or unreachable
+    // from the operator's machine.
     let was_login_tried = !machines.is_empty() && controllers.missing_files.is_empty();
     let are_all_silent = brokers.query_failures.len() == brokers.running.len();
     let code_after_login = if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked };
@@ -74,7 +77,8 @@ pub(super) fn unreachable_listeners(facts: &ClusterFacts) -> Vec<Finding> {
     facts.brokers.unreachable.iter().map(finding).collect()
 }
 
-/// With `kraft.version` 1 a broker looks the leader's address up by its own name for that listener, and exits if the leader has another.
+/// Finds brokers that will use another name for the controllers' listener than the controllers do. With `kraft.version`
+/// 1 a broker looks up the leader's address by that name, and exits if the leader has no such listener.
 pub(super) fn listener_name_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let finding = |(subject, _, settings): (FindingSubject, _, BrokerSettings)| {
         let theirs = BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name));
@@ -94,7 +98,8 @@ pub(super) fn listener_name_mismatches(ClusterFacts { controllers, brokers, .. }
     brokers.known_settings().filter_map(finding).collect()
 }
 
-/// A dynamic map replaces the one in the file. If it lacks the controllers' listener, Kafka applies none of the broker's dynamic configs.
+/// Finds a dynamic `listener.security.protocol.map` that lacks the controllers' listener. The dynamic map replaces the
+/// one in the file, so in KRaft mode Kafka would apply none of the broker's dynamic configs.
 pub(super) fn incomplete_dynamic_maps(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let finding = |(id, map): (&NodeId, &String)| {
         let listener = match brokers.file_of(*id) {

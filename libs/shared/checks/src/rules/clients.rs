@@ -39,8 +39,9 @@ pub const OLDEST_VERSIONS: [(&str, i16); 19] = [
     ("WriteTxnMarkers", 1),
 ];
 
-/// A single request raises the decaying rate to 1/900 per second, and a day later that is still 2e-45. So a lower rate means that
-/// there was no request for a day. The count can't show this, because it is reset only when the broker restarts.
+/// A request rate below this means that there was no such request for a day. A single request raises the decaying rate
+/// to 1/900 per second, and a day later that is still 2e-45. The count can't show this, because it is reset only when
+/// the broker restarts.
 const RATE_AFTER_A_DAY: f64 = 1e-45;
 
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
@@ -88,8 +89,9 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     found
 }
 
-/// Software without a connection counts too, because it may be a job that runs at night. The brokers don't show which of a listener's
-/// logins a client uses.
+/// Finds client software that Kafka 4 is known to refuse. Software without a current connection counts too, because it
+/// may be a job that runs at night. A refusal with any of the listener's login methods counts, because the brokers
+/// don't show which one a client uses.
 pub(super) fn unsupported_software(facts: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     if facts.controllers.target != TargetRelease::Kafka4 {
@@ -141,13 +143,14 @@ pub(super) fn report_unread_counts(subject: FindingSubject, facts: &ClusterFacts
     Some(Finding::new(Code::ClientsUnknown, subject, cause, remedy))
 }
 
+/// The request counts of each broker, or why they are missing. There are none unless the target is Kafka 4.
 fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, MissingFact>)> {
     let machines = if facts.controllers.target == TargetRelease::Kafka4 { facts.machines.as_slice() } else { &[] };
     machines.iter().filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
 
-/// The request's name and a line of text for each API version that Kafka 4 refuses. With `is_recent` these are the versions that
-/// were used within the last day, and without it those that were used only earlier.
+/// The request's name and a line of text for each API version that Kafka 4 refuses. If `is_recent` is true, these are
+/// the versions that were used within the last day. Otherwise they are those that were used only earlier.
 fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) -> Vec<(&'a str, String)> {
     let mut all = BTreeMap::<_, (u64, BTreeSet<_>, BTreeSet<_>)>::new();
     for (id, counts) in counted {

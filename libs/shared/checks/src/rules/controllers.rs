@@ -43,14 +43,15 @@ pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
     facts.zookeeper.alive.iter().map(|name| Finding::new(Code::BrokersUnserved, subject(name), cause, remedy)).collect()
 }
 
-/// The users at the controllers' own listener are super users, and PLAIN sends their passwords as they are. A token is
-/// sent likewise, while SCRAM and Kerberos send nothing that can be used again.
+/// Finds a controller listener with SASL but without TLS. Its users are super users, and PLAIN sends their passwords in
+/// clear text, as OAUTHBEARER does with tokens. SCRAM and Kerberos send nothing that can be replayed. Nothing is
+/// reported if the brokers already send such credentials to each other in clear text.
 pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
-    let own = &facts.controllers.own_listener;
+    let own_listener = &facts.controllers.own_listener;
     let is_in_clear =
         |protocol: Option<SecurityProtocol>| protocol.is_some_and(|protocol| protocol.sasl && !protocol.tls);
-    if !is_in_clear(controllers.file.protocol_of(own)) || controllers.kerberos.contains_key(own) {
+    if !is_in_clear(controllers.file.protocol_of(own_listener)) || controllers.kerberos.contains_key(own_listener) {
         return Vec::new();
     }
     let sends_password = |broker: &BrokerSettings| {
@@ -63,7 +64,7 @@ pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
     let cause =
         "brokers and controllers would send the passwords of super users to it in clear text, also after the migration";
     let remedy = "give it TLS. `zk2kraft init` does so in a new zk2kraft.toml, and `compose` if the brokers have TLS between them";
-    vec![Finding::new(Code::PasswordInClear, listener(own), cause, remedy).accepted_for([own])]
+    vec![Finding::new(Code::PasswordInClear, listener(own_listener), cause, remedy).accepted_for([own_listener])]
 }
 
 fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
@@ -74,21 +75,23 @@ fn listener(name: &str) -> FindingSubject {
     FindingSubject::Other(format!("listener {name}"))
 }
 
-/// The controllers' own listener may be less secure than the one between brokers only if their file says so.
+/// Finds a controller listener that is less secure than the inter-broker listener, unless the controllers' file
+/// explicitly asks for that.
 pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
-    let own = &facts.controllers.own_listener;
+    let own_listener = &facts.controllers.own_listener;
     if controllers.procedure != MigrationProcedure::OneRestart {
         return Vec::new();
     }
     let first_broker = facts.brokers.known_settings().next().map(|(_, _, settings)| settings.inter_broker_listener());
-    let Some(between) = controllers.inter_broker_listener.clone().or(first_broker) else {
+    let Some(inter_broker) = controllers.inter_broker_listener.clone().or(first_broker) else {
         return Vec::new();
     };
-    let is_open = match controllers.file.protocol_of(own) {
-        None => has_login(controllers, &between) || controllers.protocol_at(&between).tls,
+    let is_open = match controllers.file.protocol_of(own_listener) {
+        None => has_login(controllers, &inter_broker) || controllers.protocol_at(&inter_broker).tls,
         Some(chosen) if chosen.tls && !chosen.sasl => {
-            has_login(controllers, &between) && controllers.file.get_for_listener(own, "ssl.client.auth").is_none()
+            has_login(controllers, &inter_broker)
+                && controllers.file.get_for_listener(own_listener, "ssl.client.auth").is_none()
         }
         Some(_) => false,
     };
@@ -97,16 +100,17 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     }
 
     let cause = format!(
-        "{between}, the listener between brokers, is protected, but any client could use this one without a login"
+        "{inter_broker}, the listener between brokers, is protected, but any client could use this one without a login"
     );
     let remedy = format!(
         "give it SASL in listener.security.protocol.map, as in docs/tutorial.md, or SSL and ssl.client.auth=required; or, if only \
-         brokers and controllers can reach that port, write {own}:PLAINTEXT there"
+         brokers and controllers can reach that port, write {own_listener}:PLAINTEXT there"
     );
-    vec![Finding::new(Code::ControllerListenerOpen, listener(own), cause, remedy)]
+    vec![Finding::new(Code::ControllerListenerOpen, listener(own_listener), cause, remedy)]
 }
 
-/// The brokers' login protects nothing while any client can pose as a controller.
+/// Finds a Raft port without TLS although the controllers' listener requires a login. That login protects nothing while
+/// any client can pose as a controller.
 pub(super) fn open_quorum(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let is_protected = has_login(controllers, &controllers.own_listener);
     let cause = "brokers must log in at the controllers, but any client that reaches this port could read the log, and pose as a controller";
@@ -120,7 +124,7 @@ pub(super) fn open_quorum(ClusterFacts { controllers, .. }: &ClusterFacts) -> Ve
     open.map(|address| Finding::new(Code::QuorumOpen, FindingSubject::Other(address.clone()), cause, &remedy)).collect()
 }
 
-/// The relays for listeners of which this is true at any broker.
+/// The names of the relays for which `is_meant` holds with the settings of at least one broker.
 fn relays_where(
     facts: &ClusterFacts,
     is_meant: impl Fn(&BrokerSettings, &str) -> bool,
@@ -132,12 +136,14 @@ fn relays_where(
         .filter(move |name| facts.brokers.known_settings().any(|(_, _, broker)| is_meant(&broker, name)))
 }
 
-/// A host that can't be resolved here may be resolved by others.
+/// Whether other machines may reach a relay, because it is not bound only to loopback addresses. A host that can't be
+/// resolved here counts as reachable, because other machines may be able to resolve it.
 fn is_reachable(controllers: &ControllerFacts, relay: &str) -> bool {
     let is_local = |addresses: &Vec<IpAddr>| !addresses.is_empty() && addresses.iter().all(IpAddr::is_loopback);
     controllers.relay_hosts.get(relay).is_none_or(|hosts| !hosts.values().all(is_local))
 }
 
+/// Whether the relay `one` listens at an address of the relay `other`, or at all addresses.
 fn share_address(controllers: &ControllerFacts, one: &str, other: &str) -> bool {
     let hosts = |relay| controllers.relay_hosts.get(relay).into_iter().flatten();
     let binds_all = |relay| hosts(relay).flat_map(|(_, addresses)| addresses).any(IpAddr::is_unspecified);
@@ -147,7 +153,8 @@ fn share_address(controllers: &ControllerFacts, one: &str, other: &str) -> bool 
     binds_all(one) || hosts(one).any(|(host, addresses)| is_host_of_other(host, addresses))
 }
 
-/// A relay has the logins of the brokers' listener, but not its address.
+/// Finds relays that would expose a listener to the network, although the brokers bind it to the loopback interface. A
+/// relay accepts the same logins as the brokers' listener, but has its own address.
 pub(super) fn exposed_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |name: &String| {
         let cause =
@@ -163,7 +170,9 @@ pub(super) fn exposed_relays(facts: &ClusterFacts) -> Vec<Finding> {
     relays_where(facts, is_exposed).map(finding).collect()
 }
 
-/// Brokers that bind a listener without a login to an address of its own rely on the network to keep the clients of the others out.
+/// Finds relays that would undo a separation of networks. If brokers bind a listener without a login to a separate
+/// address, they rely on the network to keep the clients of their other listeners away from it. That fails if the
+/// controllers serve both at the same address.
 pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
     let is_joined = |broker: &BrokerSettings, name: &str| {
@@ -171,11 +180,11 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
         if broker.has_login_at(name) {
             return false;
         }
-        let mut apart = controllers
+        let mut separate_relays = controllers
             .relays
             .keys()
             .filter(|other| broker.has_login_at(other) && broker.bound_host(other) != Some(host));
-        is_reachable(controllers, name) && apart.any(|other| share_address(controllers, name, other))
+        is_reachable(controllers, name) && separate_relays.any(|other| share_address(controllers, name, other))
     };
     let finding = |name: &String| {
         let cause = format!(
@@ -193,7 +202,8 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
     relays_where(facts, is_joined).filter(|name| !controllers.firewalled.contains(*name)).map(finding).collect()
 }
 
-/// A relay is not behind the brokers' firewall, and we can't see whether they have one.
+/// Warns of relays without a login in a cluster whose other listeners have one. A firewall may protect that listener at
+/// the brokers, which we can't see, but it would not cover the relay.
 pub(super) fn open_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let is_open = |broker: &BrokerSettings, name: &str| {
         !broker.has_login_at(name) && broker.listeners().any(|(other, _)| broker.has_login_at(&other.to_uppercase()))
@@ -208,7 +218,8 @@ pub(super) fn open_relays(facts: &ClusterFacts) -> Vec<Finding> {
     open.map(|name| Finding::new(Code::RelayOpen, listener(name), cause, &remedy)).collect()
 }
 
-/// Brokers send their clients to the active controller for changes of topics, at the address that it advertises.
+/// Finds relays that lack the address translation that the brokers have at that listener. Brokers direct their clients
+/// to the active controller's advertised address for changes of topics, and those clients may be unable to reach it.
 pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |name: &String| {
         let cause = "brokers advertise other addresses there than they use among themselves, but the controllers would not. Clients that \
@@ -223,7 +234,8 @@ pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
     translated.filter(|name| !facts.controllers.translated_relays.contains(*name)).map(finding).collect()
 }
 
-/// Our controllers don't connect to each other there, so it would only show after the hand-over.
+/// Finds a voter's host that is missing from the certificate of the controllers' listener. Our controllers don't
+/// connect to each other at that listener, so the fault would only show after the hand-over.
 pub(super) fn uncertified_host(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
     let finding = |host| {
@@ -251,8 +263,9 @@ pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
     vec![Finding::new(Code::AuthorizerMissing, FindingSubject::Other(resource.clone()), cause, remedy)]
 }
 
-/// Access control entries can't replace `super.users`, because Kafka's controllers read them only once there is a leader. Restarted
-/// brokers get the same user, unless the listener has another super user.
+/// Checks that the principal with which Kafka's controllers connect to each other is a super user. ACLs can't replace
+/// `super.users`, because Kafka's controllers read them only once there is a leader. Restarted brokers get the same
+/// principal, unless the listener has another super user.
 pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
     let (cause, remedy) = match (&controllers.principal, &controllers.super_users) {
@@ -263,7 +276,8 @@ pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts
             ),
             match has_login(controllers, own) {
                 true => format!("add {principal} to super.users in the controllers' file"),
-                // That would make a super user of every client at a relay.
+                // Adding the principal is not offered here, because every client at a relay without a login would
+                // become a super user.
                 false if controllers.procedure == MigrationProcedure::OneRestart => {
                     "have brokers and controllers log in there, as `zk2kraft init` arranges it".to_owned()
                 }
@@ -278,11 +292,12 @@ pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts
     vec![Finding::new(Code::ControllerNotSuperUser, listener(own), cause, remedy)]
 }
 
-/// The controllers' super users count at their relays, and for the requests that brokers forward.
+/// Finds listeners at which clients without a login would become super users, because only the controllers have
+/// `User:ANONYMOUS` in `super.users`. That list applies at their relays, and to the requests that brokers forward.
 pub(super) fn anonymous_super_user(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let anonymous = KafkaPrincipal::anonymous();
-    let is_ours = controllers.super_users.as_ref().is_some_and(|users| users.contains(&anonymous));
-    if !is_ours || controllers.is_anonymous_super_user_at_brokers {
+    let is_super_user_at_controllers = controllers.super_users.as_ref().is_some_and(|users| users.contains(&anonymous));
+    if !is_super_user_at_controllers || controllers.is_anonymous_super_user_at_brokers {
         return Vec::new();
     }
 
@@ -307,7 +322,8 @@ pub(super) fn anonymous_super_user(ClusterFacts { controllers, brokers, .. }: &C
     open.iter().map(|name| Finding::new(Code::AnonymousSuperUser, listener(name), &cause, &remedy)).collect()
 }
 
-/// A controller that does not lead gets its first ticket at a failover, when it is too late to find that out.
+/// Reports keytabs that can't decrypt a ticket. Without this check a standby controller would see its first ticket at a
+/// failover, when it is too late to fix the keytab.
 pub(super) fn refused_keytabs(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy = "enable AES for the principal (in Active Directory: msDS-SupportedEncryptionTypes), and export its keytab again";
     let finding = |(name, why): (&String, &String)| {

@@ -9,10 +9,11 @@ use kafka_wire::client::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 
 use crate::{ClusterFacts, Finding, FindingSubject, MachineFacts, MachineFault};
 
-/// Kerberos allows five minutes, and a new certificate is refused by a clock that is behind.
+/// The largest clock skew that is not reported. Kerberos allows five minutes, but a machine whose clock is behind also
+/// refuses a new certificate.
 const SKEW_MAX_SECONDS: u64 = 60;
 
-/// With less a metadata log can't grow by a segment, and the server stops.
+/// The free space that a metadata log needs in order to grow by one segment. With less the server stops.
 const FREE_MIB_MIN: u64 = 1024;
 
 /// What Java needs beside its heap.
@@ -37,7 +38,7 @@ fn subject(machine: &MachineFacts) -> FindingSubject {
     }
 }
 
-/// `None` for a fault that has a rule of its own.
+/// The code, the cause and the remedy for a fault. `None` for a closed port, which [`closed_ports`] reports.
 fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
     let unfit = |cause: String, remedy: &str| (Code::MachineUnfit, cause, remedy.to_owned());
     let explanation = match fault {
@@ -62,7 +63,8 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
                 .to_owned(),
         ),
         MachineFault::MissingClass(PluginClass { name, setting, .. }, why) => {
-            // Without these, clients would have other rights.
+            // Removing an authorizer or a principal builder is not offered, because it would change the clients'
+            // rights.
             let is_needed = [AUTHORIZER, PRINCIPAL_BUILDER].iter().any(|key| setting.ends_with(key));
             let alternative = if is_needed { "" } else { ", or take that line out" };
             (
@@ -120,17 +122,18 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
     Some(explanation)
 }
 
-/// One firewall closes many ports for many machines, so all brokers share one cause, and all controllers another.
+/// Reports the addresses that machines can't connect to. One firewall usually closes many ports for many machines, so
+/// all brokers get the same cause, and all controllers another. Their findings are then shown as one group each.
 fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for are_brokers in [true, false] {
-        let mut sources = BTreeMap::<&str, BTreeSet<&str>>::new();
+        let mut hosts_by_address = BTreeMap::<&str, BTreeSet<&str>>::new();
         let mut machines = Vec::new();
         for machine in facts.machines.iter().filter(|machine| machine.broker.is_some() == are_brokers) {
             let mut is_affected = false;
             for fault in &machine.faults {
                 if let MachineFault::ClosedPort(address) = fault {
-                    sources.entry(address).or_default().insert(&machine.host);
+                    hosts_by_address.entry(address).or_default().insert(&machine.host);
                     is_affected = true;
                 }
             }
@@ -138,14 +141,14 @@ fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
                 machines.push(machine);
             }
         }
-        let mut addresses = BTreeMap::<BTreeSet<&str>, Vec<&str>>::new();
-        for (address, hosts) in sources {
-            addresses.entry(hosts).or_default().push(address);
+        let mut addresses_by_hosts = BTreeMap::<BTreeSet<&str>, Vec<&str>>::new();
+        for (address, hosts) in hosts_by_address {
+            addresses_by_hosts.entry(hosts).or_default().push(address);
         }
         let mut parts = Vec::new();
-        for (hosts, closed) in &addresses {
+        for (hosts, closed) in &addresses_by_hosts {
             let from = format!(" from {}", Vec::from_iter(hosts.iter().copied()).join(", "));
-            parts.push(format!("{}{}", closed.join(", "), if addresses.len() > 1 { &from } else { "" }));
+            parts.push(format!("{}{}", closed.join(", "), if addresses_by_hosts.len() > 1 { &from } else { "" }));
         }
         let cause = format!("it can't connect to {}", parts.join("; to "));
         let remedy = "check those names there, and the firewalls";
@@ -194,14 +197,15 @@ pub(super) fn skewed_clocks(facts: &ClusterFacts) -> Vec<Finding> {
         .collect()
 }
 
-/// `metadata.version` can only be raised to what all have.
+/// Checks that all machines have the same minor release, and that it is the controllers' target. `metadata.version` can
+/// only be raised to a level that all servers support.
 pub(super) fn mismatched_releases(facts: &ClusterFacts) -> Vec<Finding> {
-    let line =
+    let minor_release =
         |machine: &MachineFacts| Some(machine.release.as_ref()?.split('.').take(2).collect::<Vec<_>>().join("."));
-    let lines: BTreeSet<_> = facts.machines.iter().filter_map(line).collect();
+    let minor_releases: BTreeSet<_> = facts.machines.iter().filter_map(minor_release).collect();
     let finding = |machine: &MachineFacts| {
         let target = machine.release.as_ref()?.parse().ok().map(KafkaRelease::target);
-        let are_all_alike = lines.len() == 1;
+        let are_all_alike = minor_releases.len() == 1;
         let remedy = match target {
             Some(release) if are_all_alike && release == facts.controllers.target => return None,
             Some(release) if are_all_alike => {
@@ -212,7 +216,7 @@ pub(super) fn mismatched_releases(facts: &ClusterFacts) -> Vec<Finding> {
             }
             _ => "unpack the same release on every machine: 3.9, or any 4.x".to_owned(),
         };
-        let cause = format!("the folder of the new release has Kafka {}", line(machine)?);
+        let cause = format!("the folder of the new release has Kafka {}", minor_release(machine)?);
         Some(Finding::new(Code::MachineUnfit, subject(machine), cause, remedy))
     };
     facts.machines.iter().filter_map(finding).collect()
@@ -246,7 +250,7 @@ pub(super) fn faulty_releases(facts: &ClusterFacts) -> Vec<Finding> {
     faults.map(finding).collect()
 }
 
-/// Kafka 4 has Log4j 2 (KIP-653).
+/// Warns of Log4j 1 configuration files, because Kafka 4 uses Log4j 2 (KIP-653).
 pub(super) fn logging_files(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.controllers.target != TargetRelease::Kafka4 {
         return Vec::new();

@@ -41,6 +41,7 @@ fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
     if facts.controllers.target == TargetRelease::Kafka4 { facts.image.as_ref() } else { None }
 }
 
+/// Reports dynamic configs that Kafka 4 has removed or renamed.
 pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let translated = Vec::from_iter(image_for_kafka_4(facts).into_iter().flat_map(translate_all_configs));
     let tools = KafkaTools::of(facts);
@@ -57,14 +58,15 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     };
     let script =
         write_script("rename-configs.sh", translated.iter().filter(|config| config.is_renamed()).map(set_replacements));
-    // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. Its brokers look like those of 3.5 to us.
+    // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. We can't tell 3.6 from 3.5, so 3.7 is
+    // required here.
     let knows_new_names = facts.brokers.releases.values().min().is_some_and(|oldest| *oldest >= BrokerRelease::V3_7);
 
     let finding = |config: &TranslatedConfig| {
         let name = &config.original.name;
         let kind = ConfigResourceType::from_code(config.original.resource_type);
         let subject = config_resource_subject(kind, &config.original.resource_name);
-        // For brokers it accepts any name.
+        // Only topics need this advice, because Kafka 4 accepts any name among the configs of brokers.
         let refusal = match kind {
             ConfigResourceType::Topic => {
                 "take it out of tools that create or configure topics, because Kafka 4 refuses requests that set it; "
@@ -72,11 +74,12 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
             _ => "",
         };
         if !config.is_renamed() {
-            // If only the value changes, that is for `refused_configs`.
+            // A config that keeps its name and only gets another value is reported by `refused_configs`.
             if !config.replacements.is_empty() {
                 return None;
             }
-            // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
+            // It must be deleted before the first restart. Afterwards kafka-configs.sh refuses to delete it, because
+            // brokers of Kafka 4 don't show the config.
             let remedy = format!(
                 "{refusal}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart"
             );
@@ -100,7 +103,8 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     translated.iter().filter_map(finding).collect()
 }
 
-/// Brokers in ZooKeeper mode accept these until the last one is restarted.
+/// Reports values of dynamic configs that Kafka 4 refuses. Brokers in ZooKeeper mode accept them, so new ones can
+/// appear until the last broker is restarted.
 pub(super) fn refused_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     for (resource, entries) in image_for_kafka_4(facts).into_iter().flat_map(MetadataImage::configs) {
@@ -131,7 +135,8 @@ pub(super) fn reserved_topic(facts: &ClusterFacts) -> Vec<Finding> {
     vec![Finding::new(Code::TopicNameReserved, FindingSubject::Topic(METADATA_TOPIC.to_owned()), cause, remedy)]
 }
 
-/// A dynamic list replaces the one in the file, to which JmxReporter is added.
+/// Finds a dynamic `metric.reporters` without JmxReporter. We add that reporter to the list in the broker's file, but a
+/// dynamic list replaces that one.
 pub(super) fn dynamic_reporters(facts: &ClusterFacts) -> Vec<Finding> {
     let configs = image_for_kafka_4(facts).into_iter().flat_map(MetadataImage::configs);
     let lacking = configs.filter(|(resource, entries)| {
@@ -150,7 +155,7 @@ pub(super) fn dynamic_reporters(facts: &ClusterFacts) -> Vec<Finding> {
         .collect()
 }
 
-/// What has these configs.
+/// The subject of a finding about the configs of this topic, broker or other resource.
 fn config_resource_subject(kind: ConfigResourceType, name: &str) -> FindingSubject {
     match (kind, name.parse()) {
         (ConfigResourceType::Topic, _) => FindingSubject::Topic(name.to_owned()),

@@ -49,8 +49,9 @@ pub enum CheckOccasion {
 
 type CheckRule = fn(&ClusterFacts) -> Vec<Finding>;
 
-/// A rule without an occasion is only for [`check_all`]: the copy and the claim refuse the same by themselves, or it
-/// blocks nothing.
+/// Each rule, with the source of its facts and the occasions on which it is applied. A rule without an occasion runs
+/// only in [`check_all`], either because the copy or the claim refuses the same fault by itself, or because its
+/// findings block nothing.
 const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
     use CheckOccasion::{FirstStart, HandOver, InCharge, Launch, Permit, Report, Restart, Start, Takeover};
     use FactSource::{
@@ -128,7 +129,8 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
     ]
 };
 
-/// Applies every rule to what is known, for a survey that permits nothing. The findings are ordered by their weight.
+/// Applies every rule to the facts that are known. This is a survey, and does not permit any step. The findings are
+/// sorted with the most serious first.
 pub fn check_all(facts: &ClusterFacts) -> Vec<Finding> {
     order_findings(RULES.iter().flat_map(|(rule, ..)| rule(facts)).collect(), facts)
 }
@@ -148,8 +150,8 @@ pub fn check_part(occasion: CheckOccasion, sources: &[FactSource], facts: &Clust
     order_findings(rules.flat_map(|(rule, _)| rule(facts)).collect(), facts)
 }
 
-/// Only the rule that no password goes to the controllers in clear text, for nodes with both roles. It needs their file,
-/// and the brokers' settings.
+/// Applies only the rule that no password is sent to the controllers in clear text. This is for combined nodes, which
+/// are both broker and controller. It needs the controllers' file and the brokers' settings.
 pub fn check_controller_login(facts: &ClusterFacts) -> Vec<Finding> {
     order_findings(controllers::password_in_clear(facts), facts)
 }
@@ -166,6 +168,7 @@ fn report_not_gathered(source: FactSource, facts: &ClusterFacts) -> Option<Findi
     }
 }
 
+/// Drops the findings that the operator has accepted, sorts the others, and removes duplicates.
 fn order_findings(mut found: Vec<Finding>, facts: &ClusterFacts) -> Vec<Finding> {
     found.retain(|finding| !finding.is_accepted(&facts.accepted));
     found.sort_unstable();

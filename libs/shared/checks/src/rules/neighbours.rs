@@ -7,8 +7,8 @@ use metadata_core::id::NodeId;
 
 use crate::{ClusterFacts, Finding, FindingSubject, MonitoringAdvice};
 
-/// Programs that watch or write Kafka's znodes: a part of the name of their own znode in lower case, what happens, and
-/// what to do.
+/// Known programs that watch or write Kafka's znodes. Each entry has a part of the name of the program's own znode, in
+/// lower case, then the cause, and then the remedy.
 const ZOOKEEPER_TOOLS: [(&str, &str, &str); 4] = [
     (
         "cruisecontrol",
@@ -33,25 +33,26 @@ const ZOOKEEPER_TOOLS: [(&str, &str, &str); 4] = [
 ];
 
 pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
-    let as_tool = |path: &str, subject: FindingSubject| {
+    let report_known_tool = |path: &str, subject: FindingSubject| {
         let (_, cause, remedy) = ZOOKEEPER_TOOLS.iter().find(|(name, ..)| path.to_lowercase().contains(name))?;
         Some(Finding::new(Code::ZookeeperTool, subject, *cause, *remedy))
     };
-    let within = zookeeper.foreign_znodes.iter().map(|path| {
-        as_tool(path, FindingSubject::Znode(path.clone())).unwrap_or_else(|| {
+    let in_chroot = zookeeper.foreign_znodes.iter().map(|path| {
+        report_known_tool(path, FindingSubject::Znode(path.clone())).unwrap_or_else(|| {
             let cause = "not Kafka's, so another program uses this ZooKeeper";
             let remedy = "find out which one before the takeover, because it may read Kafka's znodes";
             Finding::new(Code::ZookeeperShared, FindingSubject::Znode(path.clone()), cause, remedy)
         })
     });
     let beside = zookeeper.beside_chroot.iter();
-    let beside = beside.filter_map(|name| as_tool(name, FindingSubject::Other(format!("/{name}, beside the chroot"))));
+    let beside =
+        beside.filter_map(|name| report_known_tool(name, FindingSubject::Other(format!("/{name}, beside the chroot"))));
     let groups = zookeeper.old_consumers.iter().map(|group| {
         let cause = "consumers from before Kafka 0.9 have stored their offsets there, and can't work without ZooKeeper";
         let group = FindingSubject::Znode(format!("/consumers/{group}"));
         Finding::new(Code::OldConsumers, group, cause, "if they still run, replace them first")
     });
-    within.chain(beside).chain(groups).collect()
+    in_chroot.chain(beside).chain(groups).collect()
 }
 
 fn warn_of_monitoring(broker: NodeId, advice: &MonitoringAdvice) -> Finding {
@@ -64,7 +65,8 @@ fn warn_of_monitoring(broker: NodeId, advice: &MonitoringAdvice) -> Finding {
     Finding::with_lines(Code::MonitoringChanges, broker.into(), cause, steps.join("\n"))
 }
 
-/// A monitor that was not found may still exist, so every cluster whose machines were read gets a warning.
+/// Warns of the monitoring that was found on the brokers' machines. If the machines were read, it also warns of Kafka
+/// 4's format of `__consumer_offsets`, even if no lag monitor was found, because one may run elsewhere.
 pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for machine in &facts.machines {

@@ -1,4 +1,5 @@
-//! Rules for the releases that brokers run, and for what only old ones obey (`docs/guides/old-releases.md`).
+//! Rules for the releases that brokers run, and for settings that only old releases obey
+//! (`docs/guides/old-releases.md`).
 
 use diagnostics::Code;
 use kafka_config::controller_config::keys;
@@ -38,22 +39,24 @@ pub(super) fn unsupported_releases(ClusterFacts { brokers, controllers, .. }: &C
     brokers.releases.iter().filter_map(finding).collect()
 }
 
+/// Reports releases from which brokers in KRaft mode can replicate only at a lower metadata version, or only with the
+/// agent.
 pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let version = controllers.metadata_version;
-    let way = "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md explains what it changes, \
+    let agent_remedy = "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md explains what it changes, \
                  and how to migrate without it, which takes an upgrade to Kafka 3.9 first";
     let finding = |(id, release): (&NodeId, &BrokerRelease)| match release.highest_metadata_version() {
-        Some(fits) if fits < version => Some(Finding::new(
+        Some(highest) if highest < version => Some(Finding::new(
             Code::MetadataVersion,
             *id,
             format!("brokers in KRaft mode could not replicate from this release at metadata version {version}"),
-            format!("set {}={fits} in the controllers' file", keys::METADATA_VERSION),
+            format!("set {}={highest} in the controllers' file", keys::METADATA_VERSION),
         )),
         _ if release.is_migratable_with_agent() => Some(Finding::new(
             Code::OldRelease,
             *id,
             format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),
-            way,
+            agent_remedy,
         )),
         _ => None,
     };

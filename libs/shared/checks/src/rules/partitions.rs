@@ -1,4 +1,5 @@
-//! Rules for what a restart would do to partitions. Those with a replica on a broker that is down are left to `absent_brokers`.
+//! Rules for what a restart would do to partitions. Partitions with a replica on a broker that is down are reported by
+//! `absent_brokers` instead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,14 +64,15 @@ pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
     found.into_iter().map(finding).collect()
 }
 
-/// Topics that would keep `migrate` from restarting a broker, found by the same rule.
+/// Finds topics that have no replica to spare, and so would keep `migrate` from restarting a broker. It uses the same
+/// test as `migrate`.
 pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let mut planner = ReplicaPlanner::of(facts, image);
     let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
 
-    // For each topic whether it has a single replica, and whether there are enough brokers for one to spare.
+    // For each topic: whether it has a single replica, and whether there are enough brokers to give it a spare one.
     let mut topics = BTreeMap::new();
     let mut planned = Vec::new();
     for (topic, number, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
@@ -81,26 +83,26 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
             continue;
         }
         let wanted = min_in_sync.of_topic(&topic.into()) + 1;
-        let has_room = wanted <= facts.brokers.running.len();
-        if has_room {
+        let has_enough_brokers = wanted <= facts.brokers.running.len();
+        if has_enough_brokers {
             planned.push((topic, number, planner.plan(partition, wanted)));
         }
-        topics.insert(topic, (partition.replicas.len() == 1, has_room));
+        topics.insert(topic, (partition.replicas.len() == 1, has_enough_brokers));
     }
 
     let tools = KafkaTools::of(facts);
     let file = write_partitions("more-replicas.json", &planned);
-    let lowered = facts.brokers.running.len().saturating_sub(1);
-    let lower = |topic: &str| {
+    let lowered_min_in_sync = facts.brokers.running.len().saturating_sub(1);
+    let lower_min_in_sync = |topic: &str| {
         tools.alter_configs(
             &shell_command!("--entity-type topics --entity-name {}", topic),
-            &shell_command!("--add-config {}", format!("min.insync.replicas={lowered}")),
+            &shell_command!("--add-config {}", format!("min.insync.replicas={lowered_min_in_sync}")),
         )
     };
-    let cramped = topics.iter().filter(|(_, (_, has_room))| !has_room);
-    let script = write_script("lower-min-in-sync.sh", cramped.map(|(topic, _)| lower(topic)));
+    let short_of_brokers = topics.iter().filter(|(_, (_, has_enough_brokers))| !has_enough_brokers);
+    let script = write_script("lower-min-in-sync.sh", short_of_brokers.map(|(topic, _)| lower_min_in_sync(topic)));
 
-    let finding = |(topic, (is_single, has_room)): (&str, (bool, bool))| {
+    let finding = |(topic, (is_single, has_enough_brokers)): (&str, (bool, bool))| {
         let reason = if is_single { "a single replica" } else { "min.insync.replicas requires all replicas" };
         let effect = match topic {
             "__consumer_offsets" => "its groups can neither commit nor rebalance",
@@ -111,11 +113,11 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
                 "writes with acks=all fail, and under the new release consumers get no new messages, even if they were written with acks=1"
             }
         };
-        let (remedy, files) = match (has_room, lowered) {
+        let (remedy, files) = match (has_enough_brokers, lowered_min_in_sync) {
             (true, _) => (format!("add replicas: `{}`", tools.reassign(&file)), vec![file.clone()]),
             (false, 0) => ("add a broker".to_owned(), Vec::new()),
             (false, _) => (
-                format!("add a broker, or set min.insync.replicas={lowered}: `sh {}`", script.path),
+                format!("add a broker, or set min.insync.replicas={lowered_min_in_sync}: `sh {}`", script.path),
                 vec![script.clone()],
             ),
         };
@@ -125,7 +127,8 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     topics.into_iter().map(finding).collect()
 }
 
-/// `kafka-reassign-partitions.sh` removes its throttles only if it is run again with `--verify`.
+/// Finds replication throttles on topics that are not being reassigned. They are easily forgotten, because
+/// `kafka-reassign-partitions.sh` removes them only if it is run again with `--verify`.
 pub(super) fn forgotten_throttles(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let mut throttled = list_throttled_topics(image);

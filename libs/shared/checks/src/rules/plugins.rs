@@ -6,7 +6,8 @@ use kafka_wire::client::BrokerSettings;
 
 use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
-/// The brokers' settings, and the controllers' own, which stand for them while no broker was asked.
+/// The settings of each known broker, followed by the controllers' own, which are all that there is before any broker
+/// was asked.
 fn list_settings(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> impl Iterator<Item = BrokerSettings> {
     brokers.known_settings().map(|(_, _, settings)| settings).chain([controllers.file.clone()])
 }
@@ -17,7 +18,8 @@ fn subject(class: &str) -> FindingSubject {
 
 pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
-    // An acceptance is for one class, whereas the controllers' key, which follows from it, is for all.
+    // The controllers' setting accepts all classes at once, and is written as soon as the operator accepts one. So it
+    // ends the check only if no class was accepted by name; otherwise each class needs its own acceptance.
     if controllers.accepts_named_users && !facts.accepted.mentions(Code::NamedUsersOnly) {
         return Vec::new();
     }
@@ -26,9 +28,9 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
         keys::ADMIN_USERS,
         keys::NAMED_USERS_ONLY
     );
-    let of_authorizer = "the controllers can't run this authorizer, so until the hand-over they create and delete topics, and change \
+    let authorizer_cause = "the controllers can't run this authorizer, so until the hand-over they create and delete topics, and change \
                          other metadata, only for named users; brokers in KRaft mode create no topic automatically for others, and change no ACL";
-    let of_builder = "the controllers can't run this principal builder, so until the last broker is restarted a client that asks them \
+    let builder_cause = "the controllers can't run this principal builder, so until the last broker is restarted a client that asks them \
                       directly, as for a new topic, is refused unless its login is named, as Login:NAME";
 
     let mut found = Vec::new();
@@ -37,19 +39,20 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
             found.push(Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy).accepted_for([class]));
         };
         if let Some(class) = settings.foreign_authorizer() {
-            report(class, of_authorizer);
+            report(class, authorizer_cause);
         }
         if controllers.procedure == MigrationProcedure::OneRestart {
             let relays = settings.listeners_for_controller().chain(controllers.relays.keys().cloned());
             for class in relays.filter_map(|name| settings.foreign_builder_at(&name)) {
-                report(class, of_builder);
+                report(class, builder_cause);
             }
         }
     }
     found
 }
 
-/// The proof would fail without them, but only after the claim.
+/// With a custom authorizer or principal builder, the controllers' file must name the brokers' users. Without them the
+/// test at the end of the takeover would fail, but only after the controller role was claimed.
 pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.controllers.names_broker_users || facts.controllers.procedure != MigrationProcedure::OneRestart {
         return Vec::new();

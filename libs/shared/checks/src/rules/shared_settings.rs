@@ -10,11 +10,13 @@ use metadata_core::foreign_text::PrintableText;
 
 use crate::{ClusterFacts, Finding, FindingSubject, summarize_subjects};
 
-/// With another value of one of these a leader could do harm that can't be undone, such as deleting a protected topic.
+/// The settings for which a wrong value at the active controller could do permanent harm, such as deleting a protected
+/// topic.
 const PROTECTIVE: [&str; 4] =
     ["default.replication.factor", "delete.topic.enable", "min.insync.replicas", "unclean.leader.election.enable"];
 
-/// Compares with every broker whose settings are known. A value that it hides comes from its own file, or else from the controllers' copy.
+/// Compares the controllers' settings with those of every known broker. A value that a running broker hides is taken
+/// from that broker's file if it is known, and otherwise from the controllers' copy of a broker's file.
 fn find_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<SettingMismatch<FindingSubject>> {
     let revealed = brokers.known_settings().map(|(subject, id, settings)| {
         let own_file = id.and_then(|id| brokers.file_of(id)).map(|file| ClusterSettings::of_file(file.all()));
@@ -46,8 +48,9 @@ pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
     found
 }
 
-/// A cluster without a controller is worse off than one whose controller has, say, another retention. If a protective setting differs,
-/// all differences are named, so that one correction of the file is enough.
+/// Reports differences only if one of them is in a [`PROTECTIVE`] setting. Other differences must not keep a controller
+/// from starting, because having no controller is worse than having one with, say, another retention. If anything is
+/// reported, all differences are, so that one correction of the file is enough.
 pub(super) fn harmful_differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
     let plain = of_kind(&mismatches, MismatchKind::Differs);
@@ -58,7 +61,8 @@ pub(super) fn harmful_differences(facts: &ClusterFacts) -> Vec<Finding> {
     }
 }
 
-/// The controllers have only their own copy of a broker's file, whatever other files are known here.
+/// Reports settings that running brokers hide, and that therefore can't be compared. Only the controllers' copy of a
+/// broker's file may reveal them, because the controllers don't have the other files that are known here.
 pub(super) fn unverified(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let live = brokers
         .settings
@@ -130,7 +134,8 @@ fn for_each_broker(
         .collect()
 }
 
-/// The lines to add come last, each on a line of its own, so that they can be pasted.
+/// The text that tells the operator how to apply these fixes. The lines to add come last, one per line, so that they
+/// can be pasted.
 fn instructions<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
     let mut steps = Vec::new();
     let mut copied = Vec::new();

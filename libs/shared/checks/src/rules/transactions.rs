@@ -1,4 +1,5 @@
-//! Rules for transactions that hang before the migration. They hang afterwards too, and are then easily blamed on it.
+//! Rules for transactions that already hang before the migration. They still hang afterwards, and the migration is then
+//! easily blamed for them.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use metadata_core::foreign_text::abbreviate_list;
 use crate::remedies::KafkaTools;
 use crate::{ClusterFacts, Finding, FindingSubject};
 
-/// A transaction that began longer ago is unusual: this is the default of the producers' `transaction.timeout.ms`.
+/// A transaction that has been open for longer than this is unusual. It is the default of the producers'
+/// `transaction.timeout.ms`.
 pub const OPEN_TRANSACTION_AGE: Duration = Duration::from_secs(60);
 
 /// How many partitions or topics the subject of a finding names.

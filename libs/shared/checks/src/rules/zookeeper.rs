@@ -87,7 +87,8 @@ pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     vec![Finding::new(Code::BrokerListOpen, FindingSubject::Znode(path::BROKER_IDS.to_owned()), cause, remedy)]
 }
 
-/// A deletion that is known to wait for a broker that is down is in the finding about that broker.
+/// Reports topic deletions that don't finish. One that is known to be waiting for a broker that is down is skipped,
+/// because the finding about that broker covers it.
 pub(super) fn stuck_deletions(facts: &ClusterFacts) -> Vec<Finding> {
     let cause =
         "the topic is still being deleted, so a broker that is down, or has a failed disk, may have a replica of it";
@@ -115,7 +116,7 @@ pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
         )),
         Some(ControllerRoleHolder::Broker(_)) | None => None,
     };
-    let left = |cause: String| {
+    let report_leftover = |cause: String| {
         let remedy = format!("if that migration was rolled back, delete {}", path::MIGRATION);
         Some(Finding::new(Code::MigrationLeft, FindingSubject::Znode(path::MIGRATION.to_owned()), cause, remedy))
     };
@@ -123,9 +124,9 @@ pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
         // The finding on the controller covers this.
         _ if matches!(role, Some(Finding { code: Code::MigrationUnderWay, .. })) => None,
         MarkerState::None | MarkerState::Begun => None,
-        MarkerState::Unreadable(reason) => left(format!("it can't be understood ({reason})")),
+        MarkerState::Unreadable(reason) => report_leftover(format!("it can't be understood ({reason})")),
         MarkerState::Copied(offset) => {
-            left(format!("an earlier migration copied this metadata into a log, up to offset {offset}"))
+            report_leftover(format!("an earlier migration copied this metadata into a log, up to offset {offset}"))
         }
     };
     role.into_iter().chain(marker).collect()
@@ -134,7 +135,8 @@ pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn uncopied_znodes(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(zookeeper.problems.iter().map(describe_problem));
-    // These have a blocker, and will be gone by the time of the copy.
+    // The warnings about stuck deletions are skipped, because those have their own blocker, and will be gone by the
+    // time of the copy.
     let stuck = Vec::from_iter(zookeeper.stuck_deletions.iter().map(|topic| path::pending_deletion(topic)));
     found.extend(zookeeper.warnings.iter().filter(|warning| !stuck.contains(&warning.path)).map(|warning| {
         let code = match warning.concern {
@@ -146,7 +148,9 @@ pub(super) fn uncopied_znodes(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
     found
 }
 
-/// A list that is held back in ZooKeeper is in effect at a broker only until its restart, and may be what keeps messages from being deleted.
+/// Reports broker configs with a list that has an empty or repeated entry. Such a value stays in ZooKeeper and is not
+/// copied into the log, so a broker loses it at its restart. That is dangerous, because the list may be what keeps
+/// messages from being deleted.
 pub(super) fn held_back_lists(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
     zookeeper
         .problems

@@ -1,4 +1,4 @@
-//! How a broker was before its restart.
+//! What is known about a broker before its restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +14,16 @@ pub struct RestartBaseline {
     pub needed_at_start: BTreeMap<String, String>,
     /// The settings with which the broker was started, without secrets; or why they are not known.
     pub started_with: Result<BTreeMap<String, Option<String>>, MissingFact>,
-    /// The configuration with which the controller would continue as Apache Kafka's. It shows how brokers in KRaft mode
-    /// reach the controllers. Or why it can't be read.
+    /// The configuration with which Apache Kafka's controller would replace this one, or why it can't be read. It shows
+    /// how brokers in KRaft mode reach the controllers.
     pub controller: Result<String, MissingFact>,
-    /// Listeners and end offsets that can't be compared after the restart, because there is no answer now: a sentence
-    /// for each.
+    /// A sentence for each listener or end offset that can't be compared after the restart, because the broker does not
+    /// answer for it now.
     pub silent: Vec<String>,
     /// The oldest release that was taken over, if the broker needs the Java agent because of it.
     pub old_release: Option<BrokerRelease>,
-    /// The broker's replicas, as in `orders-0`, if they may lack their topic's id on disk. Kafka 2.8 leaves it behind when it moves a
-    /// replica to another disk, and writes it again at its controller's next request.
+    /// The broker's replicas, as in `orders-0`, if they may lack their topic id on disk. Kafka 2.8 does not copy the id
+    /// when it moves a replica to another disk, and writes it again only at the controller's next request.
     pub replicas_to_check: BTreeSet<String>,
     /// The level of the log's `metadata.version`, if the log has one yet.
     pub metadata_level: Option<i16>,

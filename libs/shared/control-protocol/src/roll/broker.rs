@@ -21,13 +21,13 @@ pub struct RollBroker {
     pub messages: MessageState,
     /// Whether it can be started in KRaft mode without setting replicas aside.
     pub topic_ids: TopicIdState,
-    /// The partitions that can't be written, or perhaps not even read, while it is down for a restart that is still to
-    /// come. Waiting does not help.
+    /// The partitions that could not be written, or perhaps not even read, while this broker is down for its coming
+    /// restart. They have too few replicas, so waiting does not help.
     pub unavailable: Option<PartitionSample>,
 }
 
 impl RollBroker {
-    /// A broker with nothing wrong but, perhaps, its place.
+    /// A broker in this place, with no other problem.
     pub fn at(place: RollPlace) -> Self {
         Self { place, ..Self::default() }
     }
@@ -55,7 +55,7 @@ pub enum RollPlace {
     /// It has left `/brokers/ids`, and was not started in KRaft mode yet. It may still run, and it may be known only by
     /// its replicas.
     Away,
-    /// It is away, and its listener has refused connections for ten seconds or more.
+    /// Like [`Self::Away`], and its listener has refused connections for ten seconds or more.
     Down,
     /// It serves in KRaft mode.
     InKraftMode,
@@ -119,7 +119,7 @@ pub enum ListenerOutcome {
 pub enum ListenerChange {
     /// The broker no longer has it.
     Gone,
-    /// What the attempt to use it has shown, which may quote the network's or the broker's error.
+    /// It answers differently. The text says how, and may quote the network's or the broker's error.
     OtherAnswer(String),
 }
 

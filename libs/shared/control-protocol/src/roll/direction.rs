@@ -19,7 +19,7 @@ pub fn refuse_concurrent_restart(reasons: Vec<String>) -> Failure {
         ))
 }
 
-/// Where operators are taking the cluster.
+/// Whether the cluster is being migrated or rolled back.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RollDirection {
@@ -31,7 +31,7 @@ pub enum RollDirection {
 }
 
 impl RollDirection {
-    /// Checks that a step in the direction `wanted` may be taken while this is the cluster's.
+    /// Checks that a step in the direction `wanted` may be taken while the cluster's direction is `self`.
     ///
     /// # Errors
     /// Blocked, with the commands for either direction.

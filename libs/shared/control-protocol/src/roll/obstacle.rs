@@ -49,7 +49,7 @@ pub enum RollObstacle {
         /// What it has not shown, as in the `lacks` of the controller's status.
         lack: String,
     },
-    /// This broker may have been restarted without this controller having heard from it since.
+    /// This broker may have been restarted, and has sent no heartbeat to this controller since.
     RestartUnseen(NodeId),
     /// The controller does not let a broker register.
     RegistrationRefused {
@@ -84,7 +84,8 @@ pub enum RollObstacle {
 }
 
 impl RollObstacle {
-    /// Whether it arises only in KRaft mode or with the new release, and so may be the very reason for going back.
+    /// Whether the obstacle arises only in KRaft mode or with the new release. It may then be the very reason for a
+    /// rollback, and must not block one.
     pub(super) fn is_reason_to_return(&self) -> bool {
         matches!(self, Self::StartBlocked(_) | Self::ListenerWorse { .. })
     }

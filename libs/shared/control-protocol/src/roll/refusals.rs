@@ -14,7 +14,7 @@ impl RollReport {
     /// Checks that no restart has lost messages.
     ///
     /// # Errors
-    /// Blocked, with the partitions; or with the brokers of which that is not known.
+    /// Blocked: with the partitions that have lost messages, or else with the brokers for which that is not known.
     pub fn check_nothing_lost(&self) -> Result<(), Failure> {
         let lost = self.select(|broker| matches!(broker.messages, MessageState::Lost { .. }));
         let unmeasured = self.select(|broker| broker.messages == MessageState::Unmeasured);
@@ -68,12 +68,12 @@ impl RollReport {
             .next_by(OperatorAction::accept_for(Code::BrokerNotAsked, awaited), "or go on without knowing"))
     }
 
-    /// Checks that the topic ids of these brokers were compared.
+    /// Checks that the topic ids were compared for every broker that `is_selected` accepts.
     ///
     /// # Errors
     /// Blocked, with the ways out.
-    pub fn check_compared(&self, is_meant: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
-        let uncompared = self.brokers.keys().copied().filter(|id| self.is_uncompared(*id) && is_meant(*id));
+    pub fn check_compared(&self, is_selected: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
+        let uncompared = self.brokers.keys().copied().filter(|id| self.is_uncompared(*id) && is_selected(*id));
         let reasons: Vec<_> = uncompared.map(|id| RollObstacle::TopicIdsUncompared(id).to_string()).collect();
         if reasons.is_empty() {
             return Ok(());

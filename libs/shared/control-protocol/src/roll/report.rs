@@ -26,7 +26,8 @@ pub struct RollQuestion {
     /// How many brokers may be restarted at the same time; 0 means 1.
     #[serde(default)]
     pub at_once: usize,
-    /// What the operator accepts. `LISTENER_CHANGED` and `MESSAGES_LOST` accept a restarted broker as it is now, for later questions too.
+    /// What the operator accepts. `LISTENER_CHANGED` and `MESSAGES_LOST` accept a restarted broker as it is now, and
+    /// also apply to later questions.
     #[serde(default)]
     pub accepted: AcceptedFindings,
 }
@@ -41,19 +42,20 @@ impl RollQuestion {
 /// How far the roll of the brokers into KRaft mode is.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollReport {
-    /// Where operators are taking the cluster.
+    /// Whether the cluster is being migrated or rolled back.
     pub direction: RollDirection,
-    /// Whether the controllers could serve a broker that returns to ZooKeeper mode. If not, a question about the way
-    /// forward fails instead.
+    /// Whether the controllers could serve a broker that returns to ZooKeeper mode. This matters only for a rollback:
+    /// if dual-write has stopped, a question about the way forward fails instead of getting a report.
     pub dual_write: DualWriteState,
     /// The state of each broker.
     pub brokers: BTreeMap<NodeId, RollBroker>,
     /// The obstacles that `brokers` does not show. [`Self::list_obstacles`] has all.
     pub cluster_obstacles: Vec<RollObstacle>,
-    /// Of the brokers that were meant, those to restart next unless there is an obstacle: one, or as many as may be
-    /// restarted at the same time.
+    /// The brokers to restart next unless there is an obstacle, chosen from those that the question is about: one, or
+    /// as many as may be restarted at the same time.
     pub next_group: BTreeSet<NodeId>,
-    /// What is known of the clients. No running broker is restarted into KRaft mode while that has a fault, or awaits anything.
+    /// What is known of the clients. No running broker is restarted into KRaft mode while this verdict has a fault, or
+    /// still waits for evidence.
     pub clients: ClientVerdict,
 }
 
@@ -72,7 +74,7 @@ pub enum DualWriteState {
 }
 
 impl RollReport {
-    /// The state of a broker, to add to it. One that the report lacks is added as [`RollPlace::Unknown`].
+    /// The state of a broker, for changing it. A broker that the report lacks is added as [`RollPlace::Unknown`].
     pub fn broker_mut(&mut self, id: NodeId) -> &mut RollBroker {
         self.brokers.entry(id).or_default()
     }
@@ -92,14 +94,14 @@ impl RollReport {
         self.brokers.get(&id).is_some_and(|broker| broker.topic_ids == TopicIdState::Uncompared)
     }
 
-    /// The brokers in such a state.
-    pub fn select(&self, is_meant: impl Fn(&RollBroker) -> bool) -> BTreeSet<NodeId> {
-        self.brokers.iter().filter(|(_, broker)| is_meant(broker)).map(|(id, _)| *id).collect()
+    /// The brokers whose state matches.
+    pub fn select(&self, is_selected: impl Fn(&RollBroker) -> bool) -> BTreeSet<NodeId> {
+        self.brokers.iter().filter(|(_, broker)| is_selected(broker)).map(|(id, _)| *id).collect()
     }
 
-    /// The brokers in such a place, for example [`RollPlace::is_remaining`].
-    pub fn list(&self, is_meant: impl Fn(RollPlace) -> bool) -> BTreeSet<NodeId> {
-        self.select(|broker| is_meant(broker.place))
+    /// The brokers whose place matches, for example with [`RollPlace::is_remaining`].
+    pub fn list(&self, is_selected: impl Fn(RollPlace) -> bool) -> BTreeSet<NodeId> {
+        self.select(|broker| is_selected(broker.place))
     }
 
     /// The brokers that an operator was allowed to restart, and that are not back yet, each with its operator.
@@ -107,7 +109,7 @@ impl RollReport {
         self.brokers.iter().filter_map(|(id, broker)| Some((*id, broker.permit_holder.as_deref()?))).collect()
     }
 
-    /// The remaining brokers of which any one may be restarted now, whichever were meant.
+    /// The remaining brokers of which any one may be restarted now, regardless of which brokers the question was about.
     pub fn list_ready(&self) -> BTreeSet<NodeId> {
         if !self.list_obstacles().is_empty() {
             return BTreeSet::new();
@@ -142,7 +144,7 @@ impl RollReport {
         obstacles
     }
 
-    /// The message codes of those obstacles.
+    /// The message codes of [`Self::list_obstacles`].
     pub fn list_obstacle_codes(&self) -> Vec<String> {
         self.list_obstacles().iter().flat_map(RollObstacle::list_codes).collect()
     }
@@ -161,9 +163,11 @@ impl RollReport {
         obstacles
     }
 
-    /// Why the cluster can't spare these brokers, however long we wait.
-    pub fn list_unavailable(&self, is_meant: impl Fn(NodeId) -> bool) -> Vec<RollObstacle> {
-        let meant = self.brokers.iter().filter(|(id, _)| is_meant(**id));
-        meant.filter_map(|(id, broker)| Some(RollObstacle::TooFewReplicas(*id, broker.unavailable.clone()?))).collect()
+    /// Why the cluster can't spare the selected brokers, however long we wait.
+    pub fn list_unavailable(&self, is_selected: impl Fn(NodeId) -> bool) -> Vec<RollObstacle> {
+        let selected = self.brokers.iter().filter(|(id, _)| is_selected(**id));
+        selected
+            .filter_map(|(id, broker)| Some(RollObstacle::TooFewReplicas(*id, broker.unavailable.clone()?)))
+            .collect()
     }
 }

@@ -23,7 +23,7 @@ pub enum AwaitedEvidence {
     FirstQuery,
     /// An answer of the broker that was restarted last.
     BrokerAnswer(NodeId),
-    /// The next use of topics and groups that may be used any moment.
+    /// The next use of topics and groups that are expected to be used soon.
     Usage {
         /// The topics.
         topics: NameSample,
@@ -32,7 +32,7 @@ pub enum AwaitedEvidence {
     },
     /// The end of the open transactions in these topics.
     TransactionEnd(NameSample),
-    /// That these brokers have loaded their groups and transactions.
+    /// These brokers must finish loading their groups and transactions.
     CoordinatorLoading(Vec<NodeId>),
 }
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 /// How many names a [`NameSample`] keeps.
 const NAMES_MAX: usize = 200;
 
-/// What a controller has seen of the topics and groups. "Since the restart" means since the end of the last one, or since the
-/// controller began to watch, if that was later.
+/// What a controller has seen of the topics and groups. "Since the restart" means since the end of the last broker
+/// restart, or since the controller began to watch, if that was later.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientCoverage {
     /// For how many seconds it has watched.
@@ -16,29 +16,30 @@ pub struct ClientCoverage {
     pub seconds_since_restart: u64,
     /// The topics that were written since the restart, at a broker in KRaft mode.
     pub served_topics: NameSample,
-    /// How many were written only at brokers on ZooKeeper.
+    /// How many topics were written only at brokers in ZooKeeper mode.
     pub topics_on_zookeeper: usize,
     /// The topics that were written earlier, but not since the restart.
     pub silent_topics: NameSample,
-    /// Such partitions of the topics that are still written, for example `orders-2`.
+    /// The partitions that were written earlier but not since the restart, although their topic still is. For example
+    /// `orders-2`.
     pub silent_partitions: NameSample,
-    /// The topics that were never seen to be written, although they have been.
+    /// The topics that have been written in the past, but never while the controller watched.
     pub idle_topics: NameSample,
     /// The groups that have committed since the restart, at a coordinator in KRaft mode.
     pub served_groups: NameSample,
-    /// The groups that commit, but have left the new messages of some partition alone for a minute.
+    /// The groups that commit, but have not committed the new messages of some partition for a minute.
     pub partly_stuck_groups: NameSample,
-    /// How many have committed at a coordinator on ZooKeeper.
+    /// How many groups have committed at a coordinator in ZooKeeper mode.
     pub groups_on_zookeeper: usize,
     /// The groups with members that have committed earlier, but not since the restart.
     pub silent_groups: NameSample,
-    /// Such groups without members, as after a job that has ended.
+    /// Like `silent_groups`, but without members, as after a job that has ended.
     pub empty_groups: NameSample,
     /// The groups that were never seen to commit.
     pub idle_groups: NameSample,
 }
 
-/// Some things, and the names of the first 200.
+/// A count of things, with the names of the first 200.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameSample {
     /// How many there are.

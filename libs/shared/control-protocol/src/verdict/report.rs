@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{AwaitedEvidence, ClientCoverage};
 
-/// What the active controller knows of the clients after the last restart. Refusals are not in it, because only the brokers'
-/// machines show them.
+/// What the active controller knows of the clients after the last restart. It does not include refused requests,
+/// because those can be seen only on the brokers' machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientVerdict {
     /// The broker that was last started in KRaft mode; `None` before the first.
     pub broker: Option<NodeId>,
-    /// Whether the active controller has seen offsets both before and after that.
+    /// Whether the active controller has seen offsets both before and after that broker's restart.
     pub is_compared: bool,
     /// Whether a broker is being restarted, so that there is no verdict yet.
     pub is_restarting: bool,
@@ -20,7 +20,7 @@ pub struct ClientVerdict {
     pub coverage: ClientCoverage,
     /// What the verdict still waits for. Each ends within minutes, or becomes a fault.
     pub awaited: Vec<AwaitedEvidence>,
-    /// What hangs, and is not accepted.
+    /// The transactions and coordinators that hang, unless the operator has accepted them.
     pub faults: Vec<ClientFault>,
     /// What could not be seen, each with the reason.
     pub unseen: Vec<String>,

@@ -9,9 +9,9 @@ use super::NameSample;
 /// All that is known of the clients at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollCall {
-    /// What it rests on, and over how long a time, in sentences.
+    /// What evidence the roll call is based on, and over how long a time, in sentences.
     pub evidence: Vec<String>,
-    /// The rows, in the order of their answers.
+    /// The rows, sorted by their [`ClientAnswer`].
     pub rows: Vec<RollCallRow>,
 }
 
@@ -21,7 +21,8 @@ pub struct RollCall {
 pub enum ClientAnswer {
     /// The new release was seen to serve it.
     Served,
-    /// Neither was seen. It may have ended, may run rarely, or may fail without a trace at the brokers.
+    /// It was seen neither to be served nor to be harmed. It may have ended, may run rarely, or may fail without a
+    /// trace at the brokers.
     NotSeen,
     /// It was refused, or will be.
     Harmed,
@@ -75,7 +76,7 @@ impl RowSubject {
     }
 }
 
-/// Some clients of which the same is known.
+/// A group of clients with the same answer and the same detail.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollCallRow {
     /// What is known.

@@ -28,8 +28,8 @@ pub(crate) struct BrokerLaunch {
 }
 
 impl BrokerHost<'_> {
-    /// The process that the broker has on ZooKeeper, or had before its switch; `None` if it is down and was not
-    /// switched.
+    /// The broker's process in ZooKeeper mode, as it runs now or as it was recorded before the switch. `None` if the
+    /// broker is down and was not switched.
     pub(crate) async fn read_old_process(&self) -> Result<Option<JavaProcess>, Failure> {
         let output = self.call("read the broker's process on ZooKeeper", shell_command!("read_old_process")).await?;
         Ok(output.nested("old-process").as_ref().map(parse_process))
@@ -43,13 +43,14 @@ impl BrokerHost<'_> {
         self.release.java.clone()
     }
 
-    /// Makes a folder for a smoke test with the settings of a service, or without any.
+    /// Begins a script that makes a folder for a smoke test. The test runs in `sandbox` if the broker has a service.
     pub(super) fn begin_smoke_test(&self, sandbox: &[UnitLine]) -> ShellScript {
         let sandbox = self.unit.as_ref().map(|_| encode(render_lines(sandbox))).unwrap_or_default();
         self.script().with("sandbox", sandbox).then(shell_command!("begin_trial \"$home\""))
     }
 
-    /// Changes nothing. Returns `None` if the operator's command has a launch of its own.
+    /// Derives the broker's new launch, and changes nothing. Returns `None` if the operator's start command does not
+    /// use our launcher.
     ///
     /// # Errors
     /// The machine can't be reached or has no suitable Java, or the broker has no process to derive anything from.
@@ -75,7 +76,8 @@ impl BrokerHost<'_> {
                 .next(format!("start broker {} as it was", self.id))
         })?;
 
-        // The operator's own list of addresses may be longer than ours.
+        // If the broker already sets the option for allowed URLs, its value is kept, because its list may be longer
+        // than ours.
         added_options.retain(|option| {
             brokers.add_options.contains(option)
                 || option.split('=').next().and_then(|name| process.find_option(name)).is_none()
@@ -99,7 +101,7 @@ impl BrokerHost<'_> {
 
     fn describe_service(&self, programs: Vec<String>, output: &ScriptOutput) -> Option<BrokerService> {
         let supplied = ProcessContext::parse(&output.text("environ"), &output.text("status"));
-        // Only root can signal the processes of other users.
+        // The service can only stop a neighbour if that has the same user, or if the service runs as root.
         let has_neighbours =
             output.text("neighbours").lines().any(|neighbour| neighbour == "same-user" || supplied.user == "root");
         Some(BrokerService {
@@ -118,7 +120,8 @@ impl BrokerHost<'_> {
         })
     }
 
-    /// Adds the findings of a launch and of its smoke test. Returns the command line that the start script has made.
+    /// Runs the smoke test of a launch, and adds the findings of both to `faults`. Returns the command line that the
+    /// start script has built.
     pub(crate) async fn try_launch(
         &self,
         launch: &BrokerLaunch,

@@ -21,6 +21,7 @@ pub fn describe_settings_changes(old: &Properties, new: &Properties) -> Vec<Stri
     };
     let mut lines = list('-', old, new);
     lines.extend(list('+', new, old));
+    // Sort by key. The first four characters are the indentation and the sign.
     lines.sort_by_cached_key(|line| line[4..].split('=').next().map(str::to_owned));
     lines
 }
@@ -52,7 +53,7 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
     lines
 }
 
-/// The same for a restart on ZooKeeper, for which the operator's file gets the `added` settings.
+/// Describes the first restart, in ZooKeeper mode, for which the operator's file gets the `added` settings.
 pub fn describe_first_restart(host: &BrokerHost<'_>, added: &Properties) -> Vec<String> {
     let path = host.file.brokers.config.replace("{id}", "ID");
     let mut lines = vec![format!("first a restart with migration settings, for which {path} gets")];
@@ -60,7 +61,8 @@ pub fn describe_first_restart(host: &BrokerHost<'_>, added: &Properties) -> Vec<
     lines
 }
 
-/// `tried` is the command line of the smoke test.
+/// Describes the switch to KRaft mode: the new files, and the new command line. `tried` is the command line of the
+/// smoke test.
 pub(crate) fn describe_changes(
     host: &BrokerHost<'_>,
     new: &Properties,
@@ -90,12 +92,12 @@ pub(crate) fn describe_changes(
         }
     }
 
-    let general = |line: &String| {
+    let generalize = |line: &String| {
         let paths = [&brokers.directory, &brokers.config].into_iter().chain(&brokers.service);
         let line = line.replace(&format!("://{}:", host.host()), "://HOST:");
         paths.fold(line, |line, path| line.replace(&path.replace("{id}", &id.to_string()), &path.replace("{id}", "ID")))
     };
-    lines.iter().map(general).collect()
+    lines.iter().map(generalize).collect()
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ fn describe_unread_broker(cause: &str) -> MachineFault {
 
 impl ControllerHost<'_> {
     /// Refuses if these options name a file, such as an agent's jar, that another user could replace.
-    async fn require_closed_files(&self, options: &[String]) -> Result<(), Failure> {
+    async fn require_protected_files(&self, options: &[String]) -> Result<(), Failure> {
         let mut search = ShellCommand::default();
         for path in options.iter().flat_map(|option| list_paths(option)) {
             search += shell_command!("[ ! -f {0} ] || find_open_part {0} \"$user_id\"; ", path);
@@ -86,7 +86,7 @@ impl ControllerHost<'_> {
 
         let controllers = &self.file.controllers;
         let added_options = controllers.options_for(self.host());
-        self.require_closed_files(&added_options).await?;
+        self.require_protected_files(&added_options).await?;
         let monitoring = self.find_monitoring().await?;
         let exporter_files =
             monitoring.exporter.as_ref().and_then(|found| found.release_files(controllers.exporter.as_deref()));
@@ -131,8 +131,8 @@ impl ControllerHost<'_> {
         }))
     }
 
-    /// Tries the launch that [`Self::plan_service`] will write, and changes nothing. Adds to `facts` what that takes over
-    /// from the brokers, and what it does not.
+    /// Tries the launch that [`Self::plan_service`] will write, and changes nothing. Adds to `facts` which parts of the
+    /// brokers' monitoring the controller will inherit, and which it will not.
     ///
     /// # Errors
     /// A machine can't be reached, or the launch fails.
@@ -183,8 +183,8 @@ impl ControllerHost<'_> {
             )))
     }
 
-    /// systemd needs an account for the sandbox. So `check` tries that with our program, and the smoke test before the
-    /// finalization with Kafka too.
+    /// systemd can only apply the sandbox once the controllers' user exists. So `check` tries the sandbox only with our
+    /// program, and the smoke test before the finalization tries it with Kafka too.
     async fn smoke_test_launch(&self, service: &DerivedService) -> Result<SmokeTestOutcome, Failure> {
         let controllers = &self.file.controllers;
         let mut lines = list_sandbox_lines(&[]);

@@ -1,4 +1,5 @@
-//! What Kafka's controllers take over from how the brokers are watched: their exporter, and their log of allowed operations.
+//! Finds what Kafka's controllers inherit from the brokers' monitoring: the exporter, and the log of allowed
+//! operations.
 
 use diagnostics::Failure;
 use kafka_config::Properties;
@@ -10,7 +11,8 @@ use crate::hosts::{BrokerHost, ControllerHost};
 use crate::machine::checksum;
 use crate::setup::FILE_NAME;
 
-/// A broker's exporter with its files. Both are code: old exporters run what their rules tell them to.
+/// A broker's exporter with its jar and its rules. Both count as code, because rules can make old exporters run
+/// anything.
 pub(super) struct FoundExporter {
     pub(super) exporter: MetricsExporter,
     /// The machine and the path of its jar.
@@ -25,7 +27,8 @@ impl FoundExporter {
         checksum(&[self.jar.as_slice(), &self.rules].concat())
     }
 
-    /// Its files by their names, if `zk2kraft.toml` names it with this checksum. No other code leaves a broker's machine.
+    /// The exporter's files by name, but only if `named`, the checksum in `zk2kraft.toml`, matches them. No other code
+    /// is ever copied from a broker's machine.
     pub(super) fn release_files(&self, named: Option<&str>) -> Option<[(&'static str, Vec<u8>); 2]> {
         if named != Some(&self.checksum()) {
             return None;
@@ -35,7 +38,7 @@ impl FoundExporter {
     }
 }
 
-/// How a broker is watched.
+/// How a broker is monitored.
 #[derive(Default)]
 pub(super) struct BrokerMonitoring {
     pub(super) exporter: Option<FoundExporter>,
@@ -81,8 +84,8 @@ fn locate_logging_file(process: &JavaProcess) -> Option<String> {
 }
 
 impl ControllerHost<'_> {
-    /// That of the first broker that can be read, beginning with the one on this machine. If `zk2kraft.toml` names an
-    /// exporter, it is the first broker that has that.
+    /// The monitoring of the first broker that can be read, beginning with the one on this machine. If `zk2kraft.toml`
+    /// names an exporter, only brokers that have that exporter count.
     pub(super) async fn find_monitoring(&self) -> Result<BrokerMonitoring, Failure> {
         let named = self.file.controllers.exporter.as_deref();
         let mut brokers = Vec::from_iter(&self.file.brokers.hosts);

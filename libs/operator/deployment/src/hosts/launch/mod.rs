@@ -1,9 +1,9 @@
-//! The edge of the crate [`launch`]: reads what it needs, and tries what it derives.
+//! The IO around the pure crate [`launch`]: reads what that crate needs, and tests what it derives.
 //!
 //! - `broker` makes a broker's new launch from the report of `process.sh`, which `crate::process_report` parses;
 //! - `smoke_test` runs a launch beside the server that it will replace, and `way_back` does that for the old one;
-//! - `changes` words the difference, and `controller` has the service of Kafka's controller, for which `exporter` reads how
-//!   the brokers are watched.
+//! - `changes` describes the difference to the operator;
+//! - `controller` makes the service of Kafka's controller, for which `exporter` reads how the brokers are monitored.
 
 mod broker;
 mod changes;

@@ -1,5 +1,5 @@
-//! The smoke test of a launch. Kafka's start script, Java, every option and every agent run as they will, but Kafka only
-//! prints its version.
+//! The smoke test of a launch. Kafka's start script, Java, every option and every agent run as in a real start, but
+//! Kafka only prints its version.
 
 use launch::{JavaProcess, redact_output};
 use metadata_core::foreign_text::ShellCommand;
@@ -7,7 +7,7 @@ use metadata_core::shell_command;
 
 use crate::machine::{ScriptOutput, encode};
 
-/// Java names the cause first, and then says that it gives up.
+/// How many lines of a failure are shown. The first few are enough, because Java names the cause first.
 const SHOWN_LINES_MAX: usize = 6;
 
 /// The result of a smoke test.
@@ -21,7 +21,8 @@ pub(super) enum SmokeTestOutcome {
     Failed(String),
 }
 
-/// The call that runs the script `variables` and then `start`, beside the `running` server. `begin_trial` comes first.
+/// The command that runs the script `variables` and then `start`, beside the `running` server. The script must have
+/// called `begin_trial` before.
 pub(super) fn try_launch(running: &JavaProcess, variables: &str, start: &ShellCommand) -> ShellCommand {
     let ports = Vec::from_iter(running.ports.iter().map(u16::to_string)).join(" ");
     let java = encode(include_str!("smoke_test_java.sh"));

@@ -10,7 +10,7 @@ use super::smoke_test::{SmokeTestOutcome, try_launch};
 use crate::hosts::BrokerHost;
 
 impl BrokerHost<'_> {
-    /// Returns why the broker would not start, if so.
+    /// Runs the smoke test of the old launch. Returns why the broker would not start, or `None` if it would.
     ///
     /// # Errors
     /// The machine can't be reached.
@@ -46,8 +46,8 @@ impl BrokerHost<'_> {
     }
 }
 
-/// Kafka's start script is run as the service will run it. Any other script might start a real broker, so the `old`
-/// command line stands for it.
+/// The commands that prepare and start the smoke test. If the service calls Kafka's start script, the test calls it
+/// too. Any other script might start a real broker, so the `old` command line is replayed instead.
 fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellCommand, ShellCommand) {
     let (mut variables, mut start) = replay_command_line(old);
     if let Some(script) = unit.and_then(|unit| unit.find_start_script()) {

@@ -1,4 +1,4 @@
-//! Makes the controllers' own listener as strong as the one between brokers. It stays after the migration.
+//! Makes the controllers' own listener as secure as the inter-broker listener. It stays after the migration.
 //!
 //! | between brokers | at the controllers |
 //! | --- | --- |
@@ -19,11 +19,12 @@ use kafka_wire::kerberos::GSSAPI;
 use super::{ControllerDraft, SettingTemplate, TLS_POLICY, find_store};
 
 impl ControllerDraft<'_> {
-    /// The protocol of the controllers' own listener. It has a login if anything depends on who calls.
+    /// The protocol of the controllers' own listener. It uses SASL if the brokers authenticate each other, or have an
+    /// authorizer.
     pub fn own_protocol(&self) -> SecurityProtocol {
-        let between = self.inter_broker_listener();
-        let protocol = self.protocol_of(&between);
-        let sasl = self.broker_settings.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some();
+        let inter_broker = self.inter_broker_listener();
+        let protocol = self.protocol_of(&inter_broker);
+        let sasl = self.broker_settings.has_login_at(&inter_broker) || self.broker.get(AUTHORIZER).is_some();
         let sends_password = protocol.sasl && matches!(self.broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER));
         let hides_password = sasl && !sends_password && !self.uses_kerberos_between_brokers();
         SecurityProtocol { tls: protocol.tls || hides_password, sasl }
@@ -39,39 +40,39 @@ impl ControllerDraft<'_> {
     }
 
     pub(super) fn secure_own_listener(&mut self) {
-        let between = self.inter_broker_listener();
-        let own = self.broker.controllers_listener();
+        let inter_broker = self.inter_broker_listener();
+        let own_listener = self.broker.controllers_listener();
         if self.uses_kerberos_between_brokers() {
             self.settings.set(&self.own_key(MECHANISMS), GSSAPI);
-            self.settings.set_template(&self.own_key("gssapi.sasl.jaas.config"), &self.keytab_login(&between).1);
-            self.copy_for_listener(&[KERBEROS_RULES], &between, own);
+            self.settings.set_template(&self.own_key("gssapi.sasl.jaas.config"), &self.keytab_login(&inter_broker).1);
+            self.copy_for_listener(&[KERBEROS_RULES], &inter_broker, own_listener);
         }
-        if self.protocol_of(&between).tls {
-            self.add_tls_like_brokers(&between);
+        if self.protocol_of(&inter_broker).tls {
+            self.add_tls_like_brokers(&inter_broker);
         } else if self.own_protocol().tls {
             self.add_tls_for_passwords();
         }
     }
 
-    fn add_tls_like_brokers(&mut self, between: &str) {
+    fn add_tls_like_brokers(&mut self, inter_broker: &str) {
         // The brokers' truststore usually has the CA of their own certificates. Without one, their chain shows the CA.
-        let find = |store| find_store(store, |key| self.get_for_listener(between, key));
+        let find = |store| find_store(store, |key| self.get_for_listener(inter_broker, key));
         let signers = find("truststore").or_else(|| find("keystore"));
         self.add_truststore(&self.own_key(""), &SettingTemplate::secret_file("controllers-ca.pem"), signers);
-        self.copy_for_listener(&TLS_POLICY, between, self.broker.controllers_listener());
+        self.copy_for_listener(&TLS_POLICY, inter_broker, self.broker.controllers_listener());
 
-        let auth = self.find_client_auth(between, self.protocol_of(between).sasl);
+        let auth = self.find_client_auth(inter_broker, self.protocol_of(inter_broker).sasl);
         if auth != "none" {
             self.settings.set(&self.own_key(CLIENT_AUTH), auth);
         }
         // Unlike for other keys, an empty value differs from a missing one.
-        if let Some(value) = self.broker.written().get_for_listener(between, VERIFY_HOST) {
+        if let Some(value) = self.broker.written().get_for_listener(inter_broker, VERIFY_HOST) {
             self.settings.set(&self.own_key(VERIFY_HOST), value.trim());
         }
     }
 
-    /// A broker with a truststore can't be given our own authority beside it, so then the certificates must come from
-    /// one that it trusts.
+    /// Adds TLS to protect the passwords, although the brokers have none between them. If they have a truststore, our
+    /// own CA can't be added beside it, so the certificates must then come from a CA that they trust.
     fn add_tls_for_passwords(&mut self) {
         let prefix = self.own_key("");
         let why = "brokers log in at the controllers with a password, so that listener gets TLS";
@@ -89,11 +90,12 @@ impl ControllerDraft<'_> {
         }
     }
 
-    /// With rules of the operator's own we can't tell the controllers' name. Then `check` says if it is no super user.
+    /// Makes the controllers' Kerberos user a super user. With custom mapping rules we can't tell its name, and `check`
+    /// reports if it is not a super user.
     fn add_kerberos_user(&mut self) {
-        let between = self.inter_broker_listener();
-        if self.get_for_listener(&between, KERBEROS_RULES).is_none() {
-            self.add_super_users([self.keytab_login(&between).0.as_str()]);
+        let inter_broker = self.inter_broker_listener();
+        if self.get_for_listener(&inter_broker, KERBEROS_RULES).is_none() {
+            self.add_super_users([self.keytab_login(&inter_broker).0.as_str()]);
         }
     }
 
@@ -112,9 +114,9 @@ impl ControllerDraft<'_> {
         self.settings.set(SUPER_USERS, users.join(";"));
     }
 
-    /// Adds the users at the controllers' own listener, and makes them super users. With PLAIN there is one for controllers and one
-    /// for brokers. Those in
-    /// `earlier` secrets are kept, because controllers may run with them. `generate_hex` returns random hexadecimal digits.
+    /// Adds the users of the controllers' own listener, and makes them super users. With PLAIN there is one user for
+    /// controllers and one for brokers. Users in the `earlier` secrets are kept, because controllers may be running
+    /// with them. `generate_hex` returns random hexadecimal digits.
     ///
     /// # Errors
     /// Those of `generate_hex`.
@@ -135,7 +137,8 @@ impl ControllerDraft<'_> {
         let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
             Some(module) => module,
             None => {
-                // A client of the brokers with the same name would be a super user at the controllers.
+                // The names get a random suffix, because a client with the same name would be a super user at the
+                // controllers.
                 let suffix = generate_hex(8)?;
                 let passwords = [generate_hex(48)?, generate_hex(48)?];
                 let controller = format!("controller-{suffix}");
@@ -147,8 +150,10 @@ impl ControllerDraft<'_> {
                     (&as_controller, &passwords[0]),
                     (&as_broker, &passwords[1]),
                 ];
-                // A Java class has to know each of them, and only the controllers' user can be tried with it.
-                let count = options.len() - usize::from(self.settings.get(keys::ADMIN_USERS).is_some());
+                // With a custom authorizer or principal builder, the brokers' user (the last option) is left out. The plug-in would
+                // have to know it, and our smoke test can only try the controllers' user.
+                let has_plugins = self.settings.get(keys::ADMIN_USERS).is_some();
+                let count = if has_plugins { options.len() - 1 } else { options.len() };
                 LoginModule::new(
                     jaas::PLAIN_MODULE,
                     options.map(|(name, value)| (name, value.as_str())).into_iter().take(count),

@@ -1,5 +1,6 @@
 //! The settings of a draft. Most values come from a broker's file, and the controllers' settings are used on the
-//! operator's machine too. So a value is data unless it is a [`SettingTemplate`], which only source code can make.
+//! operator's machine too. So placeholders and paths of files are only allowed in a [`SettingTemplate`], which only
+//! source code can make.
 
 use kafka_config::controller_config::keys::OUR_PREFIX;
 use kafka_config::jaas::{self, LoginModule};
@@ -11,7 +12,7 @@ use crate::setup::SECRETS;
 /// The beginnings of keys that Kafka's servers don't read, but zk2kraft does.
 const OWN_KEY_PREFIXES: [&str; 4] = [OUR_PREFIX, "zookeeper.auth.", "java.security.", "config.providers"];
 
-/// What makes zk2kraft open a file, if it is in the value of one of its own keys.
+/// Texts that make zk2kraft open a file if they appear in the value of one of its own keys.
 const FILE_MARKS: [&str; 3] = ["file:", "ssl.truststore.location", jaas::KERBEROS_MODULE];
 
 /// A value with placeholders, such as `{secrets}/{host}.pem`.
@@ -23,7 +24,7 @@ impl SettingTemplate {
         Self(format!("{SECRETS}{name}"))
     }
 
-    /// The same for a PEM file with a number after the `stem`.
+    /// A PEM file in the folder of secrets, with a number after the `stem`.
     pub(super) fn numbered_pem_file(stem: &'static str, number: usize) -> Self {
         Self(format!("{SECRETS}{stem}{number}.pem"))
     }
@@ -46,7 +47,7 @@ impl SettingTemplate {
     }
 }
 
-/// The lines for the controllers. Nothing else can add one.
+/// The settings for the controllers. The fields are private, so that every value from a broker is checked.
 #[derive(Clone, Default)]
 pub struct DraftSettings {
     public: Properties,
@@ -82,13 +83,13 @@ impl DraftSettings {
         self.public.set(key, &template.0);
     }
 
-    /// Sets a key that we have chosen to a value that may be a broker's.
+    /// Sets a key that we have chosen. The value may come from a broker.
     pub fn set(&mut self, key: &str, value: impl ToString) {
         self.add(key, &value.to_string(), is_secret(key));
     }
 
-    /// Sets a key that a broker has chosen. A secret is kept out of `zk2kraft.toml`, and so is any value if
-    /// `may_be_secret`.
+    /// Sets a key that comes from a broker, like its value. A secret is kept out of `zk2kraft.toml`, and so is any
+    /// value if `may_be_secret`.
     pub(super) fn copy(&mut self, key: &str, value: &str, may_be_secret: bool) {
         let names_store = key.contains("ssl.") && key.ends_with("store.location") && !may_be_secret;
         if OWN_KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || names_store {

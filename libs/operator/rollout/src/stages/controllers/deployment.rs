@@ -1,4 +1,5 @@
-//! Which machine gets new files when, so that the quorum never loses its majority or a vote that it has counted.
+//! Installs and updates the controllers' files, in an order that never costs the quorum its majority, or a vote that it
+//! has counted.
 
 use control_protocol::roll::RollDirection;
 use diagnostics::{Failure, OperatorAction};
@@ -14,12 +15,13 @@ use crate::survey::SurveyedMachine;
 use crate::wording::GO_BACK_BY_HAND;
 use crate::{ClusterSurvey, Rollout, RolloutOptions};
 
-/// The machines that must join the quorum anew. After the finalization there are none, because the others hand over,
-/// and Kafka's controller there gets the log from Kafka's leader.
+/// The machines that have lost their log, and must join the quorum again. After the finalization none is returned,
+/// because the other controllers hand over without it, and Kafka's controller on it then fetches the log from Kafka's
+/// leader.
 ///
 /// # Errors
-/// Blocked: a log is outdated, most are lost, or the operator has not declared one lost. A disk that is not mounted
-/// looks the same.
+/// Blocked: a log is outdated, most logs are lost, or the operator has not declared a missing log lost. That
+/// declaration is needed because a disk that is not mounted looks the same.
 pub(super) fn find_lost_logs<'a>(
     survey: &'a ClusterSurvey,
     options: &RolloutOptions,
@@ -35,7 +37,8 @@ pub(super) fn find_lost_logs<'a>(
 
     let has_quorum = survey.controllers.has_majority(|dir| dir == DataDirState::Ours);
     if !survey.has_migration()? {
-        // No log has anything yet, but a quorum refuses a member whose directory has changed.
+        // The logs have no metadata yet, but a quorum that has formed refuses a member whose directory has changed, so
+        // that member must still join again.
         if has_quorum && survey.controllers.newest_status().is_some() {
             return Ok(empty);
         }
@@ -70,8 +73,8 @@ pub(super) fn find_lost_logs<'a>(
 }
 
 impl Rollout<'_> {
-    /// Writes what is missing or differs, and starts the controllers. Once brokers depend on them, they are restarted
-    /// one by one.
+    /// Writes the files that are missing or differ, and starts the controllers. If brokers already depend on the
+    /// controllers, these are restarted one by one.
     pub(super) async fn deploy_controllers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let controllers = &survey.controllers;
         let lost = find_lost_logs(survey, &self.options)?;
@@ -86,14 +89,16 @@ impl Rollout<'_> {
         if !lost.is_empty() {
             // A controller that has forgotten its votes could elect a leader that lacks acknowledged changes, so it
             // leaves the quorum first.
-            let now = self
+            let with_leader = self
                 .start_until(
                     |machine| machine.data_dir() == Some(DataDirState::Ours),
                     |controllers| controllers.leader().is_some(),
                     BEGIN_ANEW,
                 )
                 .await?;
-            for SurveyedMachine { id, .. } in lost.into_iter().filter(|machine| now.find_member(machine.id).is_some()) {
+            for SurveyedMachine { id, .. } in
+                lost.into_iter().filter(|machine| with_leader.find_member(machine.id).is_some())
+            {
                 self.leader
                     .call(format!("the removal of voter {id}"), 2 * QUERY, |port| port.remove_voter(*id))
                     .await?;
@@ -105,7 +110,8 @@ impl Rollout<'_> {
             .iter()
             .zip(&outdated)
             .filter(|(machine, files)| !files.paths.is_empty() || machine.data_dir() == Some(DataDirState::Absent));
-        // One that the leader does not hear is no part of the majority, and its files may be the reason.
+        // A controller that is not in step with the leader is not part of the majority, so it can get its new files at
+        // once. Its old files may even be the reason.
         let is_needed = |machine: &SurveyedMachine| {
             controllers.is_in_charge()
                 && machine.status().is_some()
@@ -149,7 +155,8 @@ impl Rollout<'_> {
             .await
     }
 
-    /// The files change only while it is stopped, so that a controller that has them also runs with them.
+    /// Stops a controller and installs its files. They only change while it is stopped, so that a running controller
+    /// always uses the files that are on its machine.
     pub(crate) async fn install_controller(
         &self,
         machine: &SurveyedMachine,
@@ -166,8 +173,9 @@ impl Rollout<'_> {
     }
 }
 
-/// Refuses files that would cut the first controller off from the others. If only a minority differs, that is the one
-/// that is cut off.
+/// Refuses new files that change a setting which the whole quorum must share, because the first controller to get them
+/// would be cut off from the others. If only a minority's files differ, that minority is cut off already, and the new
+/// files repair it.
 fn refuse_quorum_changes(survey: &ClusterSurvey, outdated: &[OutdatedFiles]) -> Result<(), Failure> {
     let differing: Vec<_> = outdated.iter().filter(|files| !files.quorum_changes.is_empty()).collect();
     match differing.first() {

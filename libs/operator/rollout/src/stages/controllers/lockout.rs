@@ -1,4 +1,4 @@
-//! Whether new settings of the controllers would lock out brokers that already log in there. Pure.
+//! Checks whether new settings for the controllers would lock out brokers that already log in to them. It does no IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ const MECHANISM: &str = "sasl.mechanism.controller.protocol";
 /// What a controller's file demands of brokers. It has no `Debug`, because it contains passwords.
 struct ControllerListener {
     protocol: SecurityProtocol,
-    /// Its address, and all that applies to it except the users.
+    /// The controllers' addresses, and every setting that applies to this listener, except for its users.
     settings: BTreeMap<String, String>,
     /// The password of each user.
     passwords: BTreeMap<String, String>,
@@ -36,7 +36,7 @@ impl ControllerListener {
         let protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
 
         let mut general = vec![keys::VOTERS, MECHANISM];
-        // Beside SASL only the listener's own key counts (KIP-684).
+        // With SASL, Kafka ignores the general `ssl.client.auth`, and only the listener's own key counts (KIP-684).
         if protocol.tls && !protocol.sasl {
             general.extend([CLIENT_AUTH, "ssl.principal.mapping.rules"]);
         }
@@ -51,7 +51,7 @@ impl ControllerListener {
         }
 
         let mut passwords = BTreeMap::new();
-        // Users that can't be read stay among the settings, so that any change of them counts.
+        // If the JAAS entry can't be parsed, it stays among the settings, so that any change of it counts.
         if let Some(options) = read_plain_login(file) {
             settings.remove(&format!("{prefix}{PLAIN_LOGIN}"));
             for (option, password) in options {
@@ -113,7 +113,8 @@ struct BrokerLogin {
 }
 
 impl BrokerLogin {
-    /// `None` if it logs in otherwise, or takes the login from another file.
+    /// Reads the login from a broker's file. Returns `None` if the broker does not use PLAIN, or takes its login from
+    /// another file.
     fn of(file: &ConfigFile) -> Option<Self> {
         let file = file.parse().ok()?;
         let mut options = read_plain_login(&file)?;
@@ -121,7 +122,7 @@ impl BrokerLogin {
     }
 }
 
-/// The options of the module for PLAIN at the controllers' listener, in the file of a broker or of a controller.
+/// The options of the JAAS module for PLAIN at the controllers' listener, from the file of a broker or of a controller.
 fn read_plain_login(file: &Properties) -> Option<BTreeMap<String, String>> {
     let key = format!("listener.name.{}.{PLAIN_LOGIN}", file.get(keys::LISTENER_NAMES)?.trim().to_lowercase());
     Some(jaas::parse(file.get_resolved(&key).ok()??).ok()?.options)
@@ -151,9 +152,9 @@ fn list_logins(survey: &ClusterSurvey) -> Vec<(NodeId, Option<BrokerLogin>)> {
     logins
 }
 
-/// The settings for the controllers' listener that a migrated broker lacks, if its file is made again for controllers
-/// with the settings `new`. Its login is left out, because any of their users will do, and so is all that its own old
-/// file decides.
+/// Converts a migrated broker's old file again, for controllers with the settings `new`, and describes each setting for
+/// the controllers' listener that would differ from what we wrote. The broker's login is ignored, because any of the
+/// controllers' users will do. So are the values that come from the broker's own old file.
 fn list_needed_changes(id: NodeId, state: &BrokerState, new: &Properties) -> Option<Vec<String>> {
     let old = state.zookeeper_file.as_ref()?.parse().ok()?;
     let written = state.kraft_file.as_ref()?.parse().ok()?;
@@ -182,7 +183,7 @@ fn list_needed_changes(id: NodeId, state: &BrokerState, new: &Properties) -> Opt
     Some(changes)
 }
 
-/// What the new files of one controller would take away, each with the broker that it concerns.
+/// How the new files of one controller would lock brokers out: each change, with the broker that it affects.
 fn list_lockouts(
     survey: &ClusterSurvey,
     logins: &[(NodeId, Option<BrokerLogin>)],
@@ -210,8 +211,8 @@ fn list_lockouts(
     lockouts
 }
 
-/// Refuses settings that take something away from brokers which depend on the controllers. If only a minority of the
-/// controllers would change, those are the ones that are wrong now.
+/// Refuses settings that would lock out brokers which depend on the controllers. A change to only a minority of the
+/// controllers is allowed, because it is their present settings that are wrong.
 pub(super) fn refuse_lockout(survey: &ClusterSurvey, outdated: &[OutdatedFiles]) -> Result<(), Failure> {
     let logins = list_logins(survey);
     let mut changes = BTreeSet::new();

@@ -1,4 +1,5 @@
-//! The stage `controllers`: brings the program and the files to their machines, and has them run as one quorum.
+//! The stage `controllers`: copies the program and the files to the controllers' machines, and starts them as one
+//! quorum.
 
 mod deployment;
 mod lockout;
@@ -49,7 +50,8 @@ impl MigrationStage for ControllersStage {
             .next("`zk2kraft rollback` returns it; then begin again"));
         }
 
-        // The last restarts of such a rollback have no controllers that could keep us out.
+        // In migration mode a rollback ends with restarts that remove the migration settings. No controller runs by
+        // then, so no permit would keep this run from interfering with them.
         if rollout.route.uses_migration_mode
             && survey.controllers.count_data_dirs(|dir| dir == DataDirState::RolledBack) > 0
         {
@@ -105,7 +107,7 @@ impl MigrationStage for ControllersStage {
 }
 
 impl Rollout<'_> {
-    /// Who has asked the controllers for what, as lines of JSON.
+    /// Reads and joins the controllers' audit logs: who has asked them for what, as lines of JSON.
     pub(super) async fn read_audit_logs(&self, survey: &ControllerSurvey) -> Result<Vec<u8>, Failure> {
         let read = survey.select(|_| true).into_iter().map(|SurveyedMachine { id, host, .. }| {
             self.controllers.call(format!("the audit log on {host}"), QUERY, |port| port.read_audit_log(*id))

@@ -1,4 +1,4 @@
-//! Gives controllers that are in charge new files, and takes those back if the brokers don't follow.
+//! Replaces the files of controllers that are in charge, and restores the old files if brokers then lose contact.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::waits::POLL_INTERVAL;
 use crate::wording::name_brokers;
 use crate::{ClusterSurvey, Rollout};
 
-/// How long brokers have to find a new leader, from its first answer on. They send a heartbeat every two seconds, and
-/// lose their partitions after 18.
+/// How long the brokers have to reach a new leader, counted from that leader's first answer to us. Brokers send a
+/// heartbeat every 2 s, and lose their partitions after 18 s without one.
 const BROKERS_HEARD_WITHIN: Duration = Duration::from_secs(12);
 
 /// A new leader first reads ZooKeeper, which takes a while in a large cluster.
@@ -26,7 +26,8 @@ impl Rollout<'_> {
     /// Restarts these controllers one by one with their new files.
     ///
     /// # Errors
-    /// One does not start, or a broker that worked with the controllers no longer does. Then the old files are back.
+    /// A controller does not start, or a broker that worked with the controllers no longer does. In the second case the
+    /// old files have been restored.
     pub(super) async fn replace_in_turn(
         &self,
         survey: &ClusterSurvey,
@@ -37,7 +38,7 @@ impl Rollout<'_> {
         }
 
         let direction = survey.direction();
-        // Controllers that don't work can only get better, and the new files may be the cure.
+        // If the controllers don't work now, there are no brokers to compare, and the new files may well be the cure.
         let working = self.list_working_brokers(direction).await.unwrap_or_default();
         for (machine, files) in machines {
             self.install_controller(machine, files).await?;
@@ -49,10 +50,10 @@ impl Rollout<'_> {
         }
 
         self.console.print_event(&format!("{}, so the controllers get their old files back", silence.what()));
-        let now = self.survey_controllers().await;
-        let leads = |id: NodeId| now.machines.iter().any(|machine| machine.id == id && machine.leads());
+        let controllers = self.survey_controllers().await;
+        let leads = |id: NodeId| controllers.machines.iter().any(|machine| machine.id == id && machine.leads());
         let mut machines = machines.to_vec();
-        // Only the leader serves brokers, so it comes last: its successor must have the old files.
+        // Only the leader serves brokers. It comes last, so that its successor already has the old files back.
         machines.sort_by_key(|(machine, _)| leads(machine.id));
         for (machine, files) in machines {
             let SurveyedMachine { id, host, .. } = machine;
@@ -78,7 +79,7 @@ impl Rollout<'_> {
         }
     }
 
-    /// The brokers that are not fenced, and that the active controller hears and reaches.
+    /// The brokers that are not fenced, and that are in contact with the active controller in both directions.
     async fn list_working_brokers(&self, direction: RollDirection) -> Result<BTreeSet<NodeId>, Failure> {
         let question =
             RollQuestion { direction, accepted: self.list_accepted_for_queries(), ..RollQuestion::default() };
@@ -94,6 +95,7 @@ impl Rollout<'_> {
         Ok(working)
     }
 
+    /// Waits until all of `brokers` work with the active controller again.
     async fn wait_for_brokers_again(
         &self,
         direction: RollDirection,

@@ -41,35 +41,35 @@ impl Rollout<'_> {
             .unwrap_or_else(|failure| failure.to_string())
     }
 
-    /// Starts those that don't run, until all vote under one leader, or have handed their directories over. After the
-    /// finalization one that has lost its log is left out.
+    /// Starts the controllers that are not running, and waits until all are voters under one leader, or a directory has
+    /// been handed over. After the finalization, a controller that has lost its log is left out.
     pub(crate) async fn start_controllers(&self) -> Result<(), Failure> {
-        let first = self.survey_controllers().await;
-        if first.is_quorum_complete() {
+        let initial = self.survey_controllers().await;
+        if initial.is_quorum_complete() {
             return Ok(());
         }
 
         let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
         let is_wanted = |machine: &SurveyedMachine| {
-            if first.is_finalized() { has_log(machine) } else { machine.data_dir().is_some() }
+            if initial.is_finalized() { has_log(machine) } else { machine.data_dir().is_some() }
         };
-        let do_all_run = |now: &ControllerSurvey| {
-            now.leader().is_some()
-                && now.machines.iter().all(|machine| !is_wanted(machine) || machine.status().is_some())
+        let do_all_run = |survey: &ControllerSurvey| {
+            survey.leader().is_some()
+                && survey.machines.iter().all(|machine| !is_wanted(machine) || machine.status().is_some())
         };
-        let now = self
+        let started = self
             .start_until(
                 is_wanted,
                 |controllers| do_all_run(controllers) || controllers.is_any_handed_over(),
                 BEGIN_ANEW,
             )
             .await?;
-        if now.is_any_handed_over() {
+        if started.is_any_handed_over() {
             return Ok(());
         }
 
         for SurveyedMachine { id, .. } in
-            now.machines.iter().filter(|machine| has_log(machine) && !now.is_voter(machine.id))
+            started.machines.iter().filter(|machine| has_log(machine) && !started.is_voter(machine.id))
         {
             self.leader
                 .call(format!("the copy of the log to controller {id}"), BULK_WORK, |port| port.add_voter(*id))
@@ -93,19 +93,21 @@ impl Rollout<'_> {
         if stopped.is_empty() {
             return Ok(());
         }
-        let is_enough = |now: &ControllerSurvey| {
-            let do_all_run = now.machines.iter().all(|machine| !has_log(machine) || machine.status().is_some());
-            do_all_run && (now.leader().is_some() || !now.has_majority(|dir| dir == DataDirState::Ours))
+        let is_enough = |controllers: &ControllerSurvey| {
+            let do_all_run = controllers.machines.iter().all(|machine| !has_log(machine) || machine.status().is_some());
+            do_all_run && (controllers.leader().is_some() || !controllers.has_majority(|dir| dir == DataDirState::Ours))
         };
-        self.start_until(has_log, |now| is_enough(now) || now.is_any_handed_over(), BEGIN_ANEW).await?;
+        self.start_until(has_log, |controllers| is_enough(controllers) || controllers.is_any_handed_over(), BEGIN_ANEW)
+            .await?;
         for SurveyedMachine { id, host, .. } in stopped {
             self.console.print_event(&format!("started controller {id} on {host}"));
         }
         Ok(())
     }
 
-    /// Repeatedly starts the selected controllers that are not running, because one that learns of a rollback stops.
-    /// The `last_resort` is advised if that is not enough, and no broker is known to depend on them.
+    /// Starts the selected controllers that are not running, until `is_enough` holds. It may start one several times,
+    /// because a controller stops when it learns of a rollback. If that fails, and no broker is known to depend on the
+    /// controllers, the error advises `last_resort`.
     pub(crate) async fn start_until(
         &self,
         should_start: impl Fn(&SurveyedMachine) -> bool,
@@ -134,7 +136,7 @@ impl Rollout<'_> {
                 return Err(failure.next(last_resort));
             }
             if let Err(failure) = change_together(due.into_iter().map(|machine| self.start_controller(machine))).await {
-                // The operator may have started them already, in vain.
+                // The operator may already have started them without success, so show why they have failed.
                 let failed: Vec<_> = stopped
                     .iter()
                     .copied()

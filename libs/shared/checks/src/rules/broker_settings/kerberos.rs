@@ -10,7 +10,7 @@ use crate::ControllerFacts;
 
 const FILE: &str = "the controllers' configuration file";
 
-/// Cause and remedy of the first difference.
+/// The cause and the remedy for the first difference in the Kerberos settings, if there is one.
 pub(super) fn find_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let mut with_sasl = controllers.relays.keys().filter(|listener| has_sasl(broker, listener));
     with_sasl

@@ -3,25 +3,18 @@
 //! | the broker has | what would happen |
 //! | --- | --- |
 //! | `inter.broker.protocol.version` below 2.8 | its replicas have no topic ids, and are set aside in KRaft mode |
-//! | a message format below 0.11 | a new broker can't find out where its replica differs from the leader's |
-//! | `control.plane.listener.name`, without a relay | it looks for its controller there, and finds none: no ISR grows, and no producer
-//! gets an id |
-//! | another `inter.broker.listener.name` than the controllers | the same |
-//! | a listener with another protocol than the controllers' configuration says | the same with TLS; with SASL, clients
-//! need not authenticate to a controller |
-//! | `ssl.client.auth` at a listener without SASL, and the controllers ask for no certificates there | a client
-//! certificate can't be passed on, so the broker is refused |
-//! | `listener.name.NAME.ssl.client.auth` at a listener with SASL, and the controllers ask for no certificates there | a
-//! password alone would be enough at a controller |
-//! | a SASL mechanism between brokers that is not Kafka's own | a controller can't determine the authenticated user |
+//! | a message format below 0.11 | a new broker can't find out where its replica diverges from the leader's |
+//! | `control.plane.listener.name`, without a relay | it finds no controller: no ISR grows, and no producer gets an id |
+//! | another `inter.broker.listener.name` than the controllers | it finds no controller either |
+//! | another security protocol than the relay | with TLS it finds no controller; with SASL, clients need no login there |
+//! | mTLS without SASL, unlike the relay | a client certificate can't be passed on, so the broker is refused |
+//! | mTLS in addition to SASL, unlike the relay | a password alone would be enough at a controller |
+//! | a custom SASL mechanism between brokers | a controller can't determine the authenticated user |
 //! | a `principal.builder.class` that the controllers' file lacks | clients are taken for other users |
-//! | Kerberos at a listener, and the controllers have no keytab there, or other rules for names | brokers and clients
-//! are refused, or are taken for other users |
-//! | an authorizer with its own rules that the controllers' file lacks | a controller lets clients do what a broker would deny |
-//! | `zookeeper.set.acl`, but the controllers lack it | every client of ZooKeeper can change what the controllers
-//! create there |
-//! | a limit of 0 connections for some hosts, and the controllers admit them | such a host reaches the cluster through a
-//! controller |
+//! | Kerberos, but the relay has no keytab, or other name rules | logins are refused, or mapped to other users |
+//! | a custom authorizer that the controllers' file lacks | a controller lets clients do what a broker would deny |
+//! | `zookeeper.set.acl`, unlike the controllers | any client of ZooKeeper can change the znodes that they create |
+//! | a limit of 0 connections for some hosts, unlike the controllers | such a host gets in through a controller |
 //! | a low `max.connections.per.ip` | clients of a controller use up the connections that it needs itself |
 //! | `confluent.tier.enable` | messages of its topics are in an object store, where Apache Kafka can't read them |
 
@@ -46,7 +39,8 @@ use metadata_core::shell_command;
 use super::old_releases::check_message_format;
 use crate::{BrokerMode, ClusterFacts, ControllerFacts, Finding, MigrationProcedure};
 
-/// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
+/// The connection limit that a broker must grant to a controller's address. It is enough for three relays with their
+/// default of 1,000 connections each, and for the controller's own connections.
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
 
 /// A cause, in words that fit one broker as well as many with the same settings, and its remedy.
@@ -57,11 +51,11 @@ type SettingRule = fn(&BrokerSettings, &ControllerFacts) -> Option<SettingFault>
 /// The brokers for which a rule matters.
 #[derive(Clone, Copy)]
 enum RuleScope {
-    /// Those without migration settings, which take a controller for one of them.
+    /// Brokers in ZooKeeper mode without migration settings, which take the active controller for another broker.
     WithoutMigrationSettings,
-    /// Those on ZooKeeper.
+    /// All brokers that are not in KRaft mode.
     OnZooKeeper,
-    /// All, for as long as the controllers relay requests to them.
+    /// All brokers, for as long as the controllers relay requests to them.
     WhileRelaying,
 }
 
@@ -109,12 +103,13 @@ pub(super) fn unfit_settings(ClusterFacts { controllers, brokers, .. }: &Cluster
     found
 }
 
-/// Controllers whose relays are not known yet will have one where the broker looks for them, unless they have chosen a listener.
+/// The controllers' facts, with the relays that they are expected to get if none are configured yet: one for the
+/// inter-broker listener, and one for the broker's control plane listener, if it has one.
 fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> ControllerFacts {
     let mut assumed = controllers.clone();
     if assumed.relays.is_empty() && assumed.procedure == MigrationProcedure::OneRestart {
-        let between = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
-        let mut listeners = vec![between];
+        let inter_broker = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
+        let mut listeners = vec![inter_broker];
         listeners.extend(broker.get(CONTROL_PLANE).map(str::to_uppercase));
         for name in listeners {
             let protocol = controllers.protocol_at(&name);
@@ -124,7 +119,8 @@ fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> Con
     assumed
 }
 
-/// A release before 2.8 has its own finding.
+/// Finds an `inter.broker.protocol.version` below 2.8. A broker whose release itself is that old is skipped, because it
+/// has its own finding.
 fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
     let is_supported = broker.release.is_none_or(|release| release >= BrokerRelease::OLDEST_SUPPORTED);
     let version = broker.protocol()?;
@@ -192,18 +188,23 @@ pub(super) fn other_protocol_at(
     Some((cause, remedy))
 }
 
-/// Where brokers look for it, a controller can check certificates itself, if it does so as the brokers do.
+/// Finds listeners that authenticate with mTLS only, and that a relay can't serve. At a listener where brokers look for
+/// their controller, the relay can check certificates itself, if it is configured like the broker. A relay for any
+/// other such listener is refused.
 fn mtls_only_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let for_brokers: Vec<_> = broker.listeners_for_controller().collect();
-    let for_clients = || {
+    let controller_listeners: Vec<_> = broker.listeners_for_controller().collect();
+    let find_client_listener_fault = || {
         let listener =
-            controllers.relays.keys().find(|name| !for_brokers.contains(name) && broker.has_mtls_at(name))?;
+            controllers.relays.keys().find(|name| !controller_listeners.contains(name) && broker.has_mtls_at(name))?;
         let cause = format!(
             "listener {listener} authenticates clients with mTLS only ({CLIENT_AUTH}), and a controller can't pass certificates on"
         );
         Some((cause, format!("remove {}, and restart the first broker right after the takeover", relay(listener))))
     };
-    for_brokers.iter().find_map(|listener| other_certificates_at(listener, broker, controllers)).or_else(for_clients)
+    controller_listeners
+        .iter()
+        .find_map(|listener| other_certificates_at(listener, broker, controllers))
+        .or_else(find_client_listener_fault)
 }
 
 fn other_certificates_at(
@@ -235,11 +236,13 @@ fn other_certificates_at(
     }
 }
 
-/// A controller shows its own certificate to the broker that checks a client's SASL login, so it must check the client's.
+/// Finds SASL_SSL listeners whose `ssl.client.auth` differs between the broker and the relay. A relay has a broker
+/// check each client's SASL login, but presents its own certificate to that broker. So the relay must check the
+/// client's certificate itself.
 fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let has_both =
+    let is_sasl_ssl =
         |listener: &&String| broker.protocol_of(listener) == Some(SecurityProtocol { tls: true, sasl: true });
-    controllers.relays.keys().filter(has_both).find_map(|listener| {
+    controllers.relays.keys().filter(is_sasl_ssl).find_map(|listener| {
         let theirs = broker.client_auth_with_sasl(listener);
         let ours = controllers.file.client_auth_with_sasl(listener);
         if theirs == ours {
@@ -266,7 +269,8 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
     Some((cause, "switch them to PLAIN, SCRAM, Kerberos, OAUTHBEARER or mTLS first".to_owned()))
 }
 
-/// A controller would take a client for the user with the name of its login, who may be another one, with other rights.
+/// Finds a custom principal builder that the controllers' file lacks. A controller would then take a client's login
+/// name as its principal, which may be a different user with different rights.
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers.relays.keys().find_map(|listener| {
         let class = broker.foreign_builder_at(listener)?;
@@ -300,8 +304,11 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option
     Some((cause, format!("set {SET_ACL}=true in the controllers' configuration file")))
 }
 
-/// The controllers follow a dynamic ban by themselves, but not for the requests of brokers, because they must not lock a broker
-/// out. Where ACLs don't protect those requests, their file needs that ban too.
+/// Finds hosts that a broker bans with a connection limit of 0, but that the controllers would admit.
+///
+/// A static ban must always be in the controllers' file. The controllers follow a dynamic ban by themselves, except for
+/// inter-broker requests, because they must not lock a broker out. So unless ACLs protect those requests, their file
+/// needs the dynamic ban too.
 fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
     let is_protected = broker.protects_requests_of_brokers();
@@ -322,7 +329,8 @@ fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
     Some((cause, remedy))
 }
 
-/// While the controllers' hosts are not known, any host with a high limit is taken for one of them.
+/// Finds a connection limit per address that is too low for a controller with relays. While the controllers' hosts are
+/// not known, the broker's highest limit is assumed to apply to them.
 fn connection_limit_too_low(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let limits = broker.address_limits();
     let mut hosts: BTreeMap<_, _> =
@@ -337,7 +345,8 @@ fn connection_limit_too_low(broker: &BrokerSettings, controllers: &ControllerFac
          for its address, so that they could use up the connections that the controller needs itself"
     );
 
-    // Brokers may have different lists, and a list for all would replace them.
+    // The command keeps this broker's other overrides. It is per broker, because brokers may have different overrides,
+    // which one list for the whole cluster would replace.
     let is_replaced = |host: &str| hosts.keys().any(|name| *name == host || is_address_of(host, name, controllers));
     let kept = limits.hosts().into_iter().filter(|(host, _)| !is_replaced(host));
     let raised = hosts.keys().map(|host| (*host, RELAYED_CONNECTIONS_MAX));
