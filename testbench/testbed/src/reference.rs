@@ -46,7 +46,8 @@ pub fn assert_verbs_are_documented<V: VerbSet>() {
     program.clone().debug_assert();
     let sections = read_sections();
     let text_of = |heading: &str| sections.iter().find(|(found, _)| found == heading).map(|(_, text)| text.as_str());
-    let shared = ["What all commands share", "The configuration file"].map(|heading| text_of(heading).unwrap()).concat();
+    let shared =
+        ["What all commands share", "The configuration file"].map(|heading| text_of(heading).unwrap()).concat();
     for (words, verb) in all_verbs(&program).filter(|(_, verb)| !verb.is_hide_set()) {
         let name = verb.get_name();
         if text_of("Verbs").unwrap().contains(&format!("| `{name}")) {
