@@ -17,6 +17,6 @@ impl ConfigError {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::failed(error.to_string()).next("check ZooKeeper's address, and the file with the settings for it")
+        Self::failed(error.to_string()).next("correct that setting or file, then run the same command again")
     }
 }
