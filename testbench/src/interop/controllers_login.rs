@@ -1,6 +1,6 @@
 //! The security of a cluster's servers. At the controllers' listener everyone authenticates with SASL PLAIN, optionally
 //! over TLS. With TLS, brokers use the same among themselves, or certificates, or a [`CredentialIssuer`], which clients
-//! then use too.
+//! then use too. Controllers that `init` has set up keep the brokers' Kerberos or mTLS.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,7 +11,7 @@ use cluster::{ClusterSetup, HOSTS, SUPER_USERS, TestCluster, enable_every_featur
 use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use kafka_config::jaas::{self, PLAIN_MODULE};
-use kafka_wire::client::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
+use kafka_wire::client::{BrokerFiles, ChannelSecurity, IdentityFiles, SaslCredentials, SaslMechanism};
 use kafka_wire::server as wire;
 use metadata_core::secret::Secret;
 use testbed::kafka::{ControllersSecurity, Properties, TestedRelease, write_private};
@@ -26,6 +26,7 @@ const STORE_PASSWORD: &str = "changeit";
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const USERS_AT_CONTROLLERS: &str = "listener.name.controller.plain.sasl.jaas.config";
+const TRUSTSTORE_AT_CONTROLLERS: &str = "listener.name.controller.ssl.truststore.location";
 
 /// The name of the inter-broker listener, if it is secured.
 pub(super) const BETWEEN_BROKERS: &str = "BROKERS";
@@ -99,6 +100,11 @@ impl ControllersLogin {
 
     pub(super) fn issuer(&self) -> Option<&CredentialIssuer> {
         self.issuer.as_deref()
+    }
+
+    /// If the brokers use Kerberos, so does the controllers' listener, which then knows no passwords.
+    fn uses_kerberos(&self) -> bool {
+        matches!(self.issuer(), Some(CredentialIssuer::Kdc(_)))
     }
 
     fn client_file(&self, user: &str) -> PathBuf {
@@ -184,9 +190,11 @@ impl ControllersLogin {
         let path = secrets.join("controllers.properties");
         let key = USERS_AT_CONTROLLERS;
         let mut lines = Properties::read(&path)?;
-        let users = lines.get(key).unwrap_or_default().trim_end_matches(';');
-        lines.set(key, format!("{users} user_{GUEST}=\"{GUESTS_PASSWORD}\";"));
-        lines.write(&path).map_err(Failure::unwritten(&path))?;
+        if !self.uses_kerberos() {
+            let users = lines.get(key).unwrap_or_default().trim_end_matches(';');
+            lines.set(key, format!("{users} user_{GUEST}=\"{GUESTS_PASSWORD}\";"));
+            lines.write(&path).map_err(Failure::unwritten(&path))?;
+        }
         let Some(folder) = &self.certificates else { return Ok(()) };
         for host in HOSTS {
             sign_request(folder, &secrets.join(format!("{host}.csr")))?;
@@ -210,7 +218,7 @@ impl ControllersLogin {
         properties.set(USERS_AT_CONTROLLERS, users());
         if let Some(authorities) = self.file("ca.pem") {
             properties.set("listener.name.controller.ssl.truststore.type", "PEM");
-            properties.set("listener.name.controller.ssl.truststore.location", authorities.display());
+            properties.set(TRUSTSTORE_AT_CONTROLLERS, authorities.display());
         }
     }
 
@@ -229,16 +237,25 @@ impl ControllersLogin {
     /// # Errors
     /// That file has no such user.
     pub(super) fn security(&self, caller: CallerIdentity, file: &Properties) -> Result<ControllersSecurity, Failure> {
+        if self.uses_kerberos() && file.get(USERS_AT_CONTROLLERS).is_none() {
+            return self.by_issuer(caller);
+        }
         let module = jaas::parse(file.get(USERS_AT_CONTROLLERS).unwrap_or_default()).map_err(Failure::from_error)?;
         let [user, password] = ["username", "password"].map(|it| module.options.get(it).map_or("", String::as_str));
-        self.by_password(caller, (user, password))
+        // To protect the passwords, `init` gives that listener TLS even if the brokers have none.
+        let authorities = self.authorities().or_else(|| file.get(TRUSTSTORE_AT_CONTROLLERS).map(PathBuf::from));
+        self.by_password(caller, (user, password), authorities)
     }
 
     /// As [`Self::security`], for the listener between brokers; `None` if that has no SASL.
     pub(super) fn relay_endpoints(&self, caller: CallerIdentity) -> Option<Result<ControllersSecurity, Failure>> {
         let has_sasl = self.certificates.is_some() && !self.by_certificate;
         has_sasl.then(|| {
-            if self.issuer.is_some() { self.by_issuer(caller) } else { self.by_password(caller, (USER, PASSWORD)) }
+            if self.issuer.is_some() {
+                self.by_issuer(caller)
+            } else {
+                self.by_password(caller, (USER, PASSWORD), self.authorities())
+            }
         })
     }
 
@@ -247,13 +264,19 @@ impl ControllersLogin {
             CallerIdentity::SuperUser => USER,
             CallerIdentity::WithoutRights => GUEST,
             CallerIdentity::Impostor => IMPOSTOR,
-            CallerIdentity::NotLoggedIn => return self.by_password(caller, (USER, PASSWORD)),
+            CallerIdentity::NotLoggedIn => return self.by_password(caller, (USER, PASSWORD), self.authorities()),
         };
         let channel = kafka_wire::settings::channel_security(&self.client_file(user))?;
         Ok(ControllersSecurity { channel, protocol: kafka_config::SecurityProtocol { tls: true, sasl: true }.number() })
     }
 
-    fn by_password(&self, caller: CallerIdentity, super_user: (&str, &str)) -> Result<ControllersSecurity, Failure> {
+    /// With `authorities` the connection uses TLS.
+    fn by_password(
+        &self,
+        caller: CallerIdentity,
+        super_user: (&str, &str),
+        authorities: Option<PathBuf>,
+    ) -> Result<ControllersSecurity, Failure> {
         let user = match caller {
             CallerIdentity::Impostor => Some((super_user.0, GUESTS_PASSWORD)),
             CallerIdentity::SuperUser => Some(super_user),
@@ -266,13 +289,17 @@ impl ControllersLogin {
             let password = Secret::new(password);
             channel = channel.with_sasl(SaslCredentials { mechanism: SaslMechanism::Plain, user, password });
         }
-        if let Some(authorities) = self.file("ca.pem") {
+        let has_tls = authorities.is_some();
+        if let Some(authorities) = authorities {
+            // If the brokers require certificates of each other, the controllers' listener requires one too.
+            let own = if self.by_certificate { self.own() } else { None };
+            let identity = own.map(|file| IdentityFiles { certificate: file.clone(), key: file });
             channel = channel
-                .with_tls(&BrokerFiles { authorities, identity: None, verify_host: true })
+                .with_tls(&BrokerFiles { authorities, identity, verify_host: true })
                 .map_err(explain_store_error)?;
         }
         // Kafka's numbers: PLAINTEXT, SSL, and the two SASL protocols.
-        let protocol = i16::from(self.certificates.is_some()) + if user.is_some() { 2 } else { 0 };
+        let protocol = i16::from(has_tls) + if user.is_some() { 2 } else { 0 };
         Ok(ControllersSecurity { channel, protocol })
     }
 }

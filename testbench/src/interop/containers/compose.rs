@@ -167,25 +167,24 @@ pub(super) async fn run_with_named_file(run: &ScenarioRun) -> Result<(), Failure
     let services = lab.read("docker compose config --services").await?;
     run.check("the other project is as it was", services == "other", services);
     let start = converted.object()["start"].as_str().unwrap_or("false").to_owned();
-    forget_override_file(&lab).await?;
+
+    run.step("the operator forgets the override file, so compose starts the old container again");
+    let forgetful = "docker compose --file stack.yml";
+    lab.require(&format!("{forgetful} up --detach")).await?;
+    let ended = lab.attempt(&format!("timeout 120 docker wait $({forgetful} ps --all --quiet kafka1)")).await?;
+    run.check("the old broker refuses the converted volume", ended.succeeded(), ended);
     lab.require(&start).await?;
     let verified = lab.attempt("zk2kraft compose --verify --json").await?;
     run.check("the cluster is as before", verified.succeeded(), &verified);
     lab.wait_for(verified.object()["upgrade"].as_str().unwrap_or("false")).await?;
 
-    forget_override_file(&lab).await?;
+    // This image names its log directory after the container, so a new container starts an empty broker in the same volume.
+    run.step("the operator forgets it again, so compose creates a new container of the old image");
+    lab.require(&format!("{forgetful} up --detach")).await?;
+    lab.wait_for(&format!("{forgetful} logs kafka1 | grep 'KafkaServer id=.* started'")).await?;
     lab.require(&start).await?;
     lab.require("mv saved .env").await?;
     count_messages(&lab, "afterwards").await
-}
-
-/// A broker that ran would serve from ZooKeeper's old metadata, or with an empty volume.
-async fn forget_override_file(lab: &ContainerLab<'_>) -> Result<(), Failure> {
-    let compose = "docker compose --file stack.yml";
-    lab.require(&format!("{compose} up --detach")).await?;
-    let ended = lab.attempt(&format!("timeout 120 docker wait $({compose} ps --all --quiet kafka1)")).await?;
-    lab.run.check("without the override file the old broker refuses to start", ended.succeeded(), ended);
-    Ok(())
 }
 
 /// The image of `cargo xtask dist` has only the static program, so that must find names in DNS by itself.
