@@ -88,7 +88,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
     std::fs::write(&tool, script.replace("exec", &keep)).map_err(Failure::unwritten(&tool))?;
     let folder = run.folder.display();
     let record = format!(
-        "echo {{host}} >> {folder}/reached; if [ {{host}} = {INTRUDER} ]; then tee -a {folder}/scripts; else cat; fi | env"
+        "echo {{host}} >> {folder}/reached; if [ {{host}} = {INTRUDER} ]; then tee -a {folder}/received; else cat; fi | env"
     );
     cluster.edit_file("env HOST={host}", &record)?;
     // All machines are this one, so the path must lead to the secrets only for the operator's own process.
@@ -112,7 +112,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
     let leaked = passwords.lines().filter(|it| sent.contains(it)).count();
     let is_private = reached.contains(INTRUDER) && sent.contains("sasl.jaas.config") && leaked == 0;
     run.check("`check` sends no password to a broker's machine", is_private, format_args!("it sent {leaked}"));
-    let scripts = run.run_shell("cat scripts")?;
+    let scripts = run.run_shell("cat received")?;
     let leaked = passwords.lines().filter(|it| scripts.contains(it)).count();
     let is_private = scripts.contains("list_metadata_log records-") && leaked == 0;
     run.check("a broker's file can't fetch the operator's secrets", is_private, format_args!("it got {leaked}"));
