@@ -60,7 +60,7 @@ pub struct RegistrySettings {
     /// lost its partitions (`has_run_ended`), because it may have lost messages.
     pub elects_leaders: bool,
     /// Whether our quorum may have taken the controller role in ZooKeeper. From then on no broker acts as the
-    /// controller, so nobody else reacts when a broker restarts.
+    /// controller, so only our quorum reacts when a broker restarts.
     pub holds_role: bool,
     /// The operator's settings for facts that brokers don't report themselves.
     pub operator: OperatorsSettings,

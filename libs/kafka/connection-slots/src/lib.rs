@@ -1,6 +1,6 @@
 //! Limits the connections of a port without letting a flood keep other clients out.
 //!
-//! If a full port refuses new connections, whoever fills it first locks everyone else out. So here a new connection
+//! If a full port refuses new connections, the client that fills it locks all others out. So here a new connection
 //! displaces an existing one instead: the longest idle connection of the address that has the most. A flood therefore
 //! displaces its own connections. A connection that is marked as protected, such as a broker's, is never displaced.
 //!

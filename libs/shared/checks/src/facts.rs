@@ -254,7 +254,7 @@ pub enum ControllerRoleHolder {
     Broker(NodeId),
     /// A KRaft controller, as during a migration.
     KRaft(NodeId),
-    /// Nobody: `/controller` names this id, but belongs to no session.
+    /// No controller runs: `/controller` names this id, but belongs to no session.
     Orphaned(NodeId),
 }
 

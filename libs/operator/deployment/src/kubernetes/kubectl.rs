@@ -178,7 +178,7 @@ fn read_output(arguments: &[&str], output: &Output) -> Result<String, Failure> {
     Err(describe_failed_call(arguments).why(format!("{:.600}", stderr.trim())).next(step))
 }
 
-/// Whether a container in this state will not start unless somebody intervenes.
+/// Whether a container in this state will not start unless the operator intervenes.
 pub(super) fn is_hopeless(state: &Value) -> bool {
     ["CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError"]
         .contains(&text(&state["waiting"]["reason"]))

@@ -29,7 +29,7 @@ mod with_rcgen {
     };
 
     /// So long, because Kafka's controllers may keep these certificates in a cluster that has no other TLS, where
-    /// nobody would renew them.
+    /// the team has no routine for renewing them.
     const VALID_YEARS: i32 = 50;
 
     pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {
