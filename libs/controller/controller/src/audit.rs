@@ -36,7 +36,8 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
                 .next(format!("copy {AUDIT_FILE} from the controller's directory again"))
         };
         let bytes = fs::read(file).map_err(|error| unreadable().because(&error))?;
-        for line in bytes.split(|byte| *byte == b'\n') {
+        // After a power cut some file systems have zero bytes in place of what was last appended.
+        for line in bytes.split(|byte| matches!(byte, b'\n' | b'\0')) {
             match serde_json::from_slice::<AuditEntry>(line) {
                 Ok(entry) => {
                     // A step is usually logged twice: without a result when it begins, and with one when it ends.
@@ -188,5 +189,14 @@ mod on_files {
         assert_eq!(results(), [(command(), Some("not yet".to_owned()))]);
         fs::write(&files[0], "broker.id=1").unwrap();
         read(&files).unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn the_zero_bytes_that_a_power_cut_leaves_cost_no_other_entry() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = [audit_log_path(dir.path())];
+        fs::write(&files[0], "\0\0\0\n{\"at_ms\":17,\"oper\0\0\0").unwrap();
+        AuditLog::of(dir.path()).record_around(None, &ControlRequest::Repair, async { Ok(()) }).await.unwrap();
+        assert_eq!(read(&files).unwrap().len(), 1);
     }
 }
