@@ -7,7 +7,7 @@ use metadata_core::id::NodeId;
 use super::link::BrokerLink;
 use crate::scripted_stream::scripted_stream;
 
-/// Sends the request with this API `key`, if it is one that controllers send, and reads `response`, which begins with its length.
+/// Sends the request with this API `key`, if it is one that we send, and reads `response`, which begins with its length.
 pub async fn read_response(key: i16, version: i16, response: &[u8]) {
     let mut link = BrokerLink::new(scripted_stream(response));
     macro_rules! ask {
@@ -19,12 +19,20 @@ pub async fn read_response(key: i16, version: i16, response: &[u8]) {
     }
     ask!(
         ApiVersionsRequest,
+        DescribeAclsRequest,
         DescribeConfigsRequest,
+        DescribeGroupsRequest,
+        DescribeLogDirsRequest,
         DescribeQuorumRequest,
+        DescribeTransactionsRequest,
         FetchRequest,
         InitProducerIdRequest,
         LeaderAndIsrRequest,
+        ListGroupsRequest,
+        ListOffsetsRequest,
+        ListTransactionsRequest,
         MetadataRequest,
+        OffsetFetchRequest,
         OffsetForLeaderEpochRequest,
         SaslAuthenticateRequest,
         SaslHandshakeRequest,
