@@ -18,6 +18,9 @@ pub(super) const POD_VARIABLE: &str = "BROKER_POD";
 /// The key of the label or annotation that marks an object as ours for the duration of the migration.
 pub(super) const TEMPORARY: &str = "zk2kraft/temporary";
 
+/// How long the init containers may take in their smoke test.
+pub(super) const INIT_SECONDS_MAX: u32 = 60;
+
 /// A container's probes and hooks.
 const HANDLERS: [&str; 5] =
     ["/livenessProbe", "/readinessProbe", "/startupProbe", "/lifecycle/postStart", "/lifecycle/preStop"];
@@ -256,12 +259,19 @@ impl StatefulSetSection {
     }
 
     /// A pod that tests the brokers' init containers. Those that have the broker's image get the new one, as they would
-    /// from a chart's values. Empty volumes replace the claims. `None` if there are no such init containers.
+    /// from a chart's values. Empty volumes replace the claims. Sidecars are left out, because they never end. `None` if
+    /// there are no such init containers.
     pub(super) fn derive_init_smoke_test(&self, name: &str, pod_template: &Value, set: &Value) -> Option<Value> {
         let mut spec = set["spec"]["template"]["spec"].clone();
         let old_image = self.find_container(&spec)["image"].clone();
-        let mut containers =
-            Vec::from_iter(list(&spec["initContainers"]).filter(|container| container["image"] == old_image).cloned());
+        let mut containers = Vec::new();
+        for container in list(&spec["initContainers"]) {
+            let is_sidecar = container["restartPolicy"] == "Always";
+            if container["image"] == old_image && !is_sidecar {
+                containers.push(container.clone());
+            }
+        }
+
         let mut main_container = containers.first()?.clone();
         for container in containers.iter_mut().chain([&mut main_container]) {
             container["image"] = json!(self.image);
@@ -276,7 +286,7 @@ impl StatefulSetSection {
         spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
         spec["topologySpreadConstraints"] = json!([]);
         spec["restartPolicy"] = json!("Never");
-        spec["activeDeadlineSeconds"] = json!(60);
+        spec["activeDeadlineSeconds"] = json!(INIT_SECONDS_MAX);
 
         for claim in list(&set["spec"]["volumeClaimTemplates"]) {
             push(&mut spec["volumes"], json!({"name": claim["metadata"]["name"], "emptyDir": {}}));
@@ -448,6 +458,16 @@ pub(super) mod tests {
         let definition = section.describe_container(&kraft["spec"]);
         assert_eq!(definition.lasting_mounts, ["/data", "/tls", CONTAINER_FOLDER]);
         assert!(definition.mounts.contains(&"/tmp".to_owned()));
+    }
+
+    #[test]
+    fn a_sidecar_is_left_out_of_the_test_of_the_init_containers_because_it_never_ends() {
+        let (section, mut own) = example();
+        let template = super::super::controller_pod::tests::derive_example();
+        own["spec"]["initContainers"] = json!([{"name": "sidecar", "image": "old", "restartPolicy": "Always"}, {"name": "prepare", "image": "old"}]);
+        let pod = section.derive_init_smoke_test("t", &template, &json!({"spec": {"template": own}})).unwrap();
+        let names = Vec::from_iter(list(&pod["spec"]["initContainers"]).map(|container| &container["name"]));
+        assert_eq!(names, ["prepare"]);
     }
 
     #[test]
