@@ -443,7 +443,7 @@ impl DualWriter {
         guard: &FinalizationGuard,
         epoch: KRaftLeaderEpoch,
     ) -> Result<std::result::Result<Position, Vec<FinalizationBlocker>>> {
-        let log_keeps_growing = Err(vec![FinalizationBlocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
+        let log_keeps_growing = Err(vec![FinalizationBlocker::LogKeepsGrowing]);
         for _ in 0..APPEND_ATTEMPTS_MAX {
             self.catch_up().await?;
             if self.loader.in_transaction() {

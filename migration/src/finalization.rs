@@ -69,11 +69,8 @@ pub enum FinalizationBlocker {
     /// Tools have left requests at these paths. They were not carried out, and after the finalization nothing would
     /// report them any more.
     IgnoredRequests(Vec<String>),
-    /// The log had grown each time ZooKeeper caught up.
-    LogKeepsGrowing {
-        /// How often finalization was tried.
-        attempts: u32,
-    },
+    /// The log had grown each time ZooKeeper caught up, or a transaction was still being appended.
+    LogKeepsGrowing,
     /// An objection of the [`FinalizationCheck`].
     Objection(String),
 }
@@ -112,11 +109,8 @@ impl fmt::Display for FinalizationBlocker {
             Self::IgnoredRequests(paths) => {
                 write!(f, "a tool has left requests in ZooKeeper that were not carried out: {}", paths.join(", "))
             }
-            Self::LogKeepsGrowing { attempts } => {
-                write!(
-                    f,
-                    "the log grew in each of {attempts} attempts to end dual-write: try again when there is less load"
-                )
+            Self::LogKeepsGrowing => {
+                write!(f, "the log kept growing, so dual-write could not end: try again when there is less load")
             }
             Self::Objection(text) => f.write_str(text),
         }
