@@ -1,6 +1,6 @@
 //! Reads on a broker's machine how the broker is configured. It changes nothing there.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use diagnostics::Failure;
 use kafka_config::jaas::{self, JaasSections};
@@ -80,8 +80,17 @@ impl<'a> BrokerProcess<'a> {
         })
     }
 
+    /// Whether the process may have been started with the file `path`. Its working directory is not known yet, so a
+    /// relative path on its command line only has to match the end of `path`.
     fn has_file(&self, path: &str) -> bool {
-        path.ends_with(self.config.trim_start_matches(['.', '/']))
+        let path = Path::new(path);
+        let config = Path::new(self.config);
+        if config.is_absolute() {
+            return path == config;
+        }
+        let is_dots = |part: &Component<'_>| matches!(part, Component::CurDir | Component::ParentDir);
+        let end = PathBuf::from_iter(config.components().skip_while(is_dots));
+        path.ends_with(end)
     }
 }
 
@@ -497,6 +506,20 @@ mod tests {
         let found =
             Vec::from_iter(servers.lines().filter_map(BrokerProcess::parse).map(|it| (it.pid, it.user_id, it.config)));
         assert_eq!(found, [(pid, nix::unistd::getuid().as_raw(), "config/server.properties")]);
+    }
+
+    #[test]
+    fn a_process_has_a_file_only_if_whole_parts_of_the_path_agree() {
+        for (config, has_file) in [
+            ("/opt/kafka/config/b-1.properties", true),
+            ("config/b-1.properties", true),
+            ("./../config/b-1.properties", true),
+            ("1.properties", false),
+            ("/kafka/config/b-1.properties", false),
+        ] {
+            let process = BrokerProcess { pid: 1, start_time: 1, user_id: 1, config };
+            assert_eq!(process.has_file("/opt/kafka/config/b-1.properties"), has_file, "{config}");
+        }
     }
 
     #[test]
