@@ -26,7 +26,7 @@ pub enum UnreadyControllerReason {
     OtherZooKeeper {
         /// Its settings; `None` if it has none or does not announce them.
         theirs: Option<ZooKeeperFingerprint>,
-        /// This controller's.
+        /// This controller's settings.
         expected: ZooKeeperFingerprint,
     },
     /// Its settings differ from this controller's, so as the leader it would decide differently. The list has one
@@ -121,6 +121,7 @@ pub fn unready_controllers(
         unready.extend(reasons.into_iter().map(|reason| UnreadyController { id: *id, reason }));
     }
     unready.extend(controllers_with_other_settings(voters, expected.id));
+
     unready.sort_by_key(|controller| controller.id);
     unready
 }

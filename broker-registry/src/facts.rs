@@ -82,7 +82,7 @@ impl BrokerRecordFacts {
     /// Gathers what is known about broker `id`.
     pub fn gather(id: NodeId, view: &ClusterView<'_>) -> Self {
         let session = view.sessions.live(id).map(|session| &session.request);
-        let refused = view.own_refused_request(id).map(|refused| &refused.request);
+        let refused = view.genuine_refused_request(id).map(|refused| &refused.request);
         // A request counts whether or not it was granted.
         let request = session.or(refused);
 

@@ -8,7 +8,7 @@ use metadata_core::id::IncarnationId;
 use metadata_core::uuid::Uuid;
 
 /// The first 48 bits of the id: the ASCII letters `zknode`.
-const MARK: u64 = 0x7a6b_6e6f_6465_0000;
+const ZNODE_PREFIX: u64 = 0x7a6b_6e6f_6465_0000;
 /// The next four bits: UUID version 8, which is for custom data (RFC 9562). Java's random ids have version 4.
 const VERSION: u64 = 0x8000;
 /// The top two bits of the lower half: the variant that all current UUIDs have.
@@ -23,14 +23,14 @@ const UPPER_BITS: u64 = 0b11;
 #[doc(hidden)]
 pub fn watched_incarnation(czxid: i64) -> IncarnationId {
     let bits = czxid.cast_unsigned();
-    IncarnationId(Uuid::from_u64_pair(MARK | VERSION | bits >> 62, VARIANT | bits & LOWER_BITS))
+    IncarnationId(Uuid::from_u64_pair(ZNODE_PREFIX | VERSION | bits >> 62, VARIANT | bits & LOWER_BITS))
 }
 
 /// The czxid in an id that [`watched_incarnation`] has made; `None` if the broker chose the id itself.
 #[doc(hidden)]
 pub fn watched_czxid(id: IncarnationId) -> Option<i64> {
     let (most, least) = id.0.as_u64_pair();
-    let is_from_znode = most & !UPPER_BITS == MARK | VERSION && least & !LOWER_BITS == VARIANT;
+    let is_from_znode = most & !UPPER_BITS == ZNODE_PREFIX | VERSION && least & !LOWER_BITS == VARIANT;
     if !is_from_znode {
         return None;
     }

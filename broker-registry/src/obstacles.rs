@@ -22,32 +22,33 @@ pub(crate) fn find_registration_obstacles(
     if view.settings.controllers.contains(&id) {
         reasons.push(UnreadyReason::HasTheControllersId { replicas: 0 });
     }
-    let duplicate = view.is_live_kraft_broker(id);
-    if duplicate {
+    let is_duplicate = view.is_live_kraft_broker(id);
+    if is_duplicate {
         reasons.push(UnreadyReason::DuplicateId);
     }
-    reasons.extend(incompatibilities(presence, &facts, view));
-    if let Some(refused) = view.own_refused_request(id) {
+    reasons.extend(find_incompatibilities(presence, &facts, view));
+    if let Some(refused) = view.genuine_refused_request(id) {
         reasons.push(UnreadyReason::Refused(refused.refusal.clone()));
-    } else if !duplicate && !facts.has_session && may_lack_the_flag(&facts, view) {
+    } else if !is_duplicate && !facts.has_session && may_lack_migration_flag(&facts, view) {
         reasons.push(UnreadyReason::MigrationFlagMissing);
     }
     reasons
 }
 
 /// Whether a broker without a session was probably started without the migration flag.
-fn may_lack_the_flag(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> bool {
+fn may_lack_migration_flag(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> bool {
     let requires_request = view.settings.register_by == RegistrationMethod::Request;
     match view.registered_by_itself(facts.id) {
-        // It has registered itself before, so it had the flag. After a failover, give it until its session expires.
+        // The broker has registered itself before, so it had the flag. After a controller failover it may just not have
+        // sent a heartbeat yet, so wait until its session expires.
         Some(registered) if registered.is_migrating_zk_broker => view.sessions.has_expired(facts.id),
         // It was in KRaft mode, or has never registered.
         Some(_) | None => requires_request,
     }
 }
 
-/// What is incompatible about the broker itself.
-fn incompatibilities(
+/// The ways in which the broker's znode or settings don't fit this cluster.
+fn find_incompatibilities(
     presence: &BrokerPresence,
     facts: &BrokerRecordFacts,
     view: &ClusterView<'_>,
@@ -58,7 +59,7 @@ fn incompatibilities(
 
     let settings = view.settings;
     let mut reasons = Vec::new();
-    if let Err(reason) = endpoints(presence) {
+    if let Err(reason) = convert_listeners(presence) {
         reasons.push(UnreadyReason::Malformed(reason.to_string()));
     }
     if let Some(cluster_id) = &facts.cluster_id
@@ -84,8 +85,8 @@ fn incompatibilities(
     {
         reasons.push(UnreadyReason::NoInterBrokerListener { wanted: wanted.clone() });
     }
-    if let Some(true) = id_was_generated(facts.id, view) {
-        reasons.push(UnreadyReason::GeneratedId { reserved_max: settings.operator.reserved_max() });
+    if id_was_generated(facts.id, view) == Some(true) {
+        reasons.push(UnreadyReason::GeneratedId { reserved_max: settings.operator.effective_reserved_max_id() });
     }
     reasons
 }
@@ -93,7 +94,7 @@ fn incompatibilities(
 /// Whether the broker's id was generated; `None` if that can't be determined. Kafka generates ids by counting up from
 /// `reserved.broker.max.id`.
 pub(crate) fn id_was_generated(id: NodeId, view: &ClusterView<'_>) -> Option<bool> {
-    let above_reserved = i64::from(id.0) - i64::from(view.settings.operator.reserved_max().0);
+    let above_reserved = i64::from(id.0) - i64::from(view.settings.operator.effective_reserved_max_id().0);
     if above_reserved <= 0 {
         return Some(false);
     }
@@ -104,11 +105,13 @@ pub(crate) fn id_was_generated(id: NodeId, view: &ClusterView<'_>) -> Option<boo
 ///
 /// # Errors
 /// A listener that can't be reached, or whose security protocol Kafka does not have.
-pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, ListenerEndpoint)>, ListenerError> {
-    let endpoint = |(name, listener): (&String, &BrokerListener)| {
+pub(crate) fn convert_listeners(presence: &BrokerPresence) -> Result<Vec<(String, ListenerEndpoint)>, ListenerError> {
+    let mut endpoints = Vec::new();
+    for (name, listener) in &presence.endpoints {
         let BrokerListener { host, port, security_protocol } = listener;
         let host = host.clone().ok_or_else(|| ListenerError::new(format!("listener {name} has no host")))?;
         let port = u16::try_from(*port).map_err(|_| ListenerError::new(format!("listener {name} has port {port}")))?;
+        // The ids are those of Kafka's `SecurityProtocol`.
         let security_protocol = match security_protocol.as_str() {
             "PLAINTEXT" => 0,
             "SSL" => 1,
@@ -118,9 +121,9 @@ pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, Listen
                 return Err(ListenerError::new(format!("listener {name} has the unknown security protocol {unknown}")));
             }
         };
-        Ok((name.clone(), ListenerEndpoint { host, port, security_protocol }))
-    };
-    presence.endpoints.iter().map(endpoint).collect()
+        endpoints.push((name.clone(), ListenerEndpoint { host, port, security_protocol }));
+    }
+    Ok(endpoints)
 }
 
 /// A listener in a broker's znode that a registration can't hold.

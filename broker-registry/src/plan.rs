@@ -153,8 +153,8 @@ pub struct RegistrationPlan {
 /// moved here, but a new run of a broker is only registered once the previous one is fenced and has lost its partitions
 /// ([`RegistrySettings::elects_leaders`](crate::RegistrySettings::elects_leaders)).
 ///
-/// A broker that has gone back from KRaft mode is registered by its znode again once its own registration is fenced and
-/// its session has expired, if that is how brokers are registered ([`RegistrationMethod::Presence`]).
+/// With [`RegistrationMethod::Presence`], a broker that has gone back from KRaft mode to ZooKeeper mode is registered
+/// from its znode again, once its KRaft registration is fenced and its session has expired.
 ///
 /// Once the changes are applied, a second call plans nothing more. The exceptions are a broker that has just been
 /// registered and has already caught up, and a broker whose previous run has just been fenced.
@@ -164,6 +164,7 @@ pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     if view.image.features().metadata_version().is_none() {
         return planned;
     }
+
     let watched = view.watched.into_iter().flat_map(|brokers| brokers.keys().copied());
     let registered = view.image.cluster().brokers().map(|(id, _)| id);
     let ids: BTreeSet<NodeId> = watched.chain(registered).chain(view.sessions.ids()).collect();
@@ -176,6 +177,7 @@ pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
             znode_registered::plan(id, view, &mut planned);
         }
     }
+
     let changes = planned.changes.into_iter().filter_map(|change| restart::retire_previous_run(change, view));
     RegistrationPlan { changes: changes.collect(), ..planned }
 }
@@ -191,7 +193,7 @@ fn has_reverted_to_zookeeper(id: NodeId, registered: &BrokerRegistration, view: 
 /// Whether brokers in ZooKeeper mode are registered at all.
 fn registers_zookeeper_brokers(view: &ClusterView<'_>) -> bool {
     let state = view.image.zk_migration_state();
-    view.takes_part(state)
+    view.takes_part_in_migration(state)
         && view.metadata_version().supports_zk_migration_state()
         && matches!(state, ZkMigrationState::PreMigration | ZkMigrationState::Migration)
 }
@@ -245,6 +247,7 @@ impl PlannedChange {
 
 fn build_fencing_record(id: NodeId, epoch: BrokerEpoch, fence: bool, version: MetadataVersion) -> MetadataRecord {
     if version.supports_broker_registration_change() {
+        // Kafka's `BrokerRegistrationFencingChange`: 1 fences the broker, and -1 unfences it.
         let fenced = if fence { 1 } else { -1 };
         return BrokerRegistrationChangeRecord { broker_id: id, broker_epoch: epoch, fenced, ..Default::default() }
             .into();

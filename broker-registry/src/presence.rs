@@ -37,20 +37,24 @@ impl PresenceTracker {
 
     /// Takes the current state and returns what changed, in the order of the brokers' ids.
     pub fn update(&mut self, current: BTreeMap<NodeId, BrokerPresence>) -> Vec<PresenceChange> {
-        let mut changes: Vec<_> = current
-            .iter()
-            .filter_map(|(id, broker)| match self.brokers.get(id) {
-                None => Some((*id, PresenceChange::Appeared(*id))),
-                Some(before) if before.incarnation != broker.incarnation => Some((*id, PresenceChange::Restarted(*id))),
-                Some(before) if before != broker => Some((*id, PresenceChange::Changed(*id))),
-                Some(_) => None,
-            })
-            .collect();
-        let vanished = self.brokers.keys().filter(|id| !current.contains_key(id));
-        changes.extend(vanished.map(|id| (*id, PresenceChange::Vanished(*id))));
-        changes.sort_by_key(|(id, _)| *id);
+        let mut changes = BTreeMap::new();
+        for (id, broker) in &current {
+            let change = match self.brokers.get(id) {
+                None => PresenceChange::Appeared(*id),
+                Some(before) if before.incarnation != broker.incarnation => PresenceChange::Restarted(*id),
+                Some(before) if before != broker => PresenceChange::Changed(*id),
+                Some(_) => continue,
+            };
+            changes.insert(*id, change);
+        }
+        for id in self.brokers.keys() {
+            if !current.contains_key(id) {
+                changes.insert(*id, PresenceChange::Vanished(*id));
+            }
+        }
+
         self.brokers = current;
-        changes.into_iter().map(|(_, change)| change).collect()
+        changes.into_values().collect()
     }
 }
 

@@ -13,8 +13,8 @@
 //! | one of another cluster, or two with one id | any | any | not ready |
 //! | one that does not accept the controller's requests | a channel | any | not ready |
 //!
-//! The operator may leave a broker out that is missing or can't be reached ([`ReadinessAssessment::leaving_out`]). The
-//! operator's order to take over itself is not judged here: it is a condition of the claim, in the table of `migration::driver`.
+//! The operator may leave out a broker that is missing or can't be reached ([`ReadinessAssessment::leaving_out`]).
+//! Whether the operator has ordered the takeover at all is not checked here, but in the table of `migration::driver`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,13 +60,15 @@ pub enum ClaimReadiness {
         /// Brokers that are present but not served, with the operator's consent.
         unserved: Vec<NodeId>,
     },
-    /// It may not, for these reasons, in the order of the brokers' ids; never empty.
+    /// The claim must wait, for these reasons, in the order of the brokers' ids; never empty.
     Waiting(Vec<UnreadyBroker>),
 }
 
 fn decide_readiness(waiting: Vec<UnreadyBroker>, present: Vec<NodeId>, service: BrokerServiceKind) -> ClaimReadiness {
+    if !waiting.is_empty() {
+        return ClaimReadiness::Waiting(waiting);
+    }
     match service {
-        _ if !waiting.is_empty() => ClaimReadiness::Waiting(waiting),
         BrokerServiceKind::Served => ClaimReadiness::Ready { served: present.len(), unserved: Vec::new() },
         BrokerServiceKind::None | BrokerServiceKind::UnservedAccepted => {
             ClaimReadiness::Ready { served: 0, unserved: present }
@@ -133,7 +135,8 @@ impl ReadinessAssessment {
         for broker in self.brokers.iter_mut().filter(|broker| left_out.contains(&broker.facts.id)) {
             let is_present = broker.facts.in_zookeeper;
             let waived = broker.unready.extract_if(.., |reason| {
-                reason.is_absence() || !is_present && matches!(reason, UnreadyReason::CannotBeServed(_))
+                let is_failure_of_absent_broker = !is_present && matches!(reason, UnreadyReason::CannotBeServed(_));
+                reason.is_absence() || is_failure_of_absent_broker
             });
             broker.warnings.extend(waived.map(BrokerWarning::LeftOut));
         }
@@ -188,6 +191,7 @@ pub fn assess(
     let registered = view.image.cluster().brokers().map(|(id, _)| id);
     let ids: BTreeSet<_> =
         watched.chain(registered).chain(view.sessions.ids()).chain(assigned.keys().copied()).collect();
+
     let brokers: Vec<_> = ids
         .into_iter()
         .map(|id| assess_broker(id, view, assigned.get(&id).copied().unwrap_or_default(), service))
@@ -198,10 +202,12 @@ pub fn assess(
 fn assess_broker(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: BrokerServiceKind) -> BrokerReadiness {
     let facts = BrokerRecordFacts::gather(id, view);
     let mut reasons = match view.present(id) {
-        Some(presence) => reasons_of_present(id, presence, view, service),
-        None => reasons_of_absent(&facts, view, replicas),
+        Some(presence) => reasons_for_present_broker(id, presence, view, service),
+        None => reasons_for_absent_broker(&facts, view, replicas),
     };
 
+    // A clash with a controller's id is judged again here, because it also concerns absent brokers, and because only
+    // here is the number of replicas known.
     let is_controller = view.settings.controllers.contains(&id);
     reasons.retain(|reason| !matches!(reason, UnreadyReason::HasTheControllersId { .. }));
     let is_broker = facts.in_zookeeper || facts.registered.is_some() || replicas > 0;
@@ -229,7 +235,7 @@ fn assess_broker(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Bro
     BrokerReadiness { facts, replicas, unready, warnings }
 }
 
-fn reasons_of_present(
+fn reasons_for_present_broker(
     id: NodeId,
     presence: &BrokerPresence,
     view: &ClusterView<'_>,
@@ -253,22 +259,26 @@ fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) 
     })
 }
 
-/// Waits for an absent broker that has replicas. Kafka is satisfied if such a broker was registered once. We are too
-/// after the copy, because it gets its requests when it returns. Before the copy we are not, because a broker that is
-/// down can't be probed.
-fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
+/// The reasons to wait for a broker that is not in `/brokers/ids`. It matters only if it has replicas.
+///
+/// Before the copy, the migration always waits for such a broker, because a broker that is down can't be probed. After
+/// the copy it is enough, as in Kafka, that the broker was registered once, because it gets its requests when it
+/// returns.
+fn reasons_for_absent_broker(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
     let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
-    let missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
-    if missing { vec![UnreadyReason::Missing { replicas }] } else { Vec::new() }
+    let is_missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
+    if is_missing { vec![UnreadyReason::Missing { replicas }] } else { Vec::new() }
 }
 
-/// What can't be determined about a broker in `/brokers/ids`.
+/// The warnings about a broker in `/brokers/ids`: facts that can't be determined, and another process that uses its id.
 fn collect_warnings(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<BrokerWarning> {
     let metadata_version = view.metadata_version();
     let mut warnings = Vec::new();
     // A broker with a session has the migration flag set, and brokers refuse to combine that flag with a generated id.
     if !facts.has_session && id_was_generated(facts.id, view).is_none() {
-        warnings.push(BrokerWarning::PerhapsGeneratedId { reserved_max: view.settings.operator.reserved_max() });
+        warnings.push(BrokerWarning::PerhapsGeneratedId {
+            reserved_max: view.settings.operator.effective_reserved_max_id(),
+        });
     }
     if facts.metadata_versions.is_none() {
         warnings.push(BrokerWarning::MetadataVersionUnknown { expected: metadata_version });
@@ -277,7 +287,7 @@ fn collect_warnings(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<Br
         warnings.push(BrokerWarning::DirectoriesUnknown { metadata_version });
     }
     if let Some(refused) = view.sessions.refused(facts.id)
-        && view.own_refused_request(facts.id).is_none()
+        && view.genuine_refused_request(facts.id).is_none()
     {
         warnings.push(BrokerWarning::Refused(refused.refusal.clone()));
     }

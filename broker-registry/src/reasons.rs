@@ -8,7 +8,7 @@ use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
 use crate::facts::SourcedFact;
 use crate::registration::RegistrationRefusal;
-use crate::settings::RESERVED_BROKER_MAX_ID;
+use crate::settings::DEFAULT_RESERVED_BROKER_MAX_ID;
 
 /// Why the migration waits for a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,8 +50,8 @@ pub enum UnreadyReason {
         expected: MetadataVersion,
     },
     /// Its `inter.broker.protocol.version` is 2.6 or older: its entry in `/brokers/ids` has the format from before
-    /// 2.7-IV0 (Kafka: `BrokerIdZNode`). A broker that is taken over as it is may have any newer version; an older
-    /// leader writes its ISRs to ZooKeeper itself.
+    /// 2.7-IV0 (Kafka: `BrokerIdZNode`). Such a broker can't be taken over, because as a leader it writes ISR changes
+    /// to ZooKeeper itself instead of asking the controller.
     OldInterBrokerProtocol,
     /// It has no listener at which the controller could reach it.
     NoInterBrokerListener {
@@ -177,7 +177,7 @@ impl fmt::Display for BrokerWarning {
             Self::LeftOut(reason) => write!(f, "{reason} (ignored, because that broker was left out of the takeover)"),
             Self::PerhapsGeneratedId { reserved_max } => {
                 let setting = "reserved.broker.max.id";
-                let default = if *reserved_max == RESERVED_BROKER_MAX_ID { ", the default" } else { "" };
+                let default = if *reserved_max == DEFAULT_RESERVED_BROKER_MAX_ID { ", the default" } else { "" };
                 write!(
                     f,
                     "has an id above {reserved_max} ({setting}{default}), so it may have been generated, which \

@@ -49,6 +49,7 @@ impl RunState {
         if session.is_some_and(|session| session.request.incarnation_id != registered.incarnation_id) {
             return Self::Ended;
         }
+
         let znode_czxid = watched_czxid(registered.incarnation_id);
         if let Some(czxid) = znode_czxid
             && let Some(znode) = znode

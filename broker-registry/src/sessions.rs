@@ -24,8 +24,8 @@ pub struct BrokerHeartbeat {
 }
 
 impl BrokerHeartbeat {
-    /// Whether its sender has read the log up to its own registration. A broker in ZooKeeper mode has no use for the log,
-    /// and is not given any, so it always has.
+    /// Whether the broker has read the log up to its own registration. A broker in ZooKeeper mode always counts as
+    /// caught up, because it does not need the log and is not given it.
     pub fn has_caught_up(&self, registered: &BrokerRegistration) -> bool {
         registered.is_migrating_zk_broker || self.metadata_offset >= Offset(registered.epoch.0)
     }
@@ -94,7 +94,7 @@ impl BrokerSessions {
             if self.live(id).is_some_and(|session| session.request.incarnation_id != request.incarnation_id) {
                 self.challenged.insert(id);
             }
-            self.refuse(request, refusal.clone(), context);
+            self.record_refusal(request, refusal.clone(), context);
             return Err(refusal);
         }
         self.challenged.remove(&id);
@@ -121,7 +121,12 @@ impl BrokerSessions {
     }
 
     /// Keeps a refusal for the report, if the broker is known.
-    fn refuse(&mut self, request: RegistrationRequest, refusal: RegistrationRefusal, context: ClusterContext<'_>) {
+    fn record_refusal(
+        &mut self,
+        request: RegistrationRequest,
+        refusal: RegistrationRefusal,
+        context: ClusterContext<'_>,
+    ) {
         if self.is_known(request.id, context) {
             self.refused.insert(request.id, RefusedRequest { request, refusal });
         }
@@ -158,18 +163,18 @@ impl BrokerSessions {
         let registered = registered
             .filter(|registration| registration.epoch == heartbeat.epoch)
             .ok_or(ResponseError::StaleBrokerEpoch)?;
-        let (request, before) = match self.live(id) {
+        let (request, previous_progress) = match self.live(id) {
             Some(session) if session.request.incarnation_id == registered.incarnation_id => {
                 (session.request.clone(), session.shutdown_progress)
             }
             // Another process has sent a request meanwhile, so this one's registration is about to be replaced.
             Some(_) => return Err(ResponseError::StaleBrokerEpoch),
             // As in Kafka, a heartbeat revives an expired session while the registration still exists.
-            None => (RegistrationRequest::of_registered(id, &registered, &context.settings.cluster_id), None),
+            None => (RegistrationRequest::from_registration(id, &registered, &context.settings.cluster_id), None),
         };
 
         let progress = if heartbeat.want_shutdown {
-            Some(ShutdownProgress::next(id, &registered, before, &context.with_sessions(self)))
+            Some(ShutdownProgress::next(id, &registered, previous_progress, &context.with_sessions(self)))
         } else {
             None
         };

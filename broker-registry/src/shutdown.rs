@@ -31,10 +31,12 @@ impl ShutdownProgress {
             return Self::MovingLeaders;
         }
         if !registered.in_controlled_shutdown {
-            // No other broker has to learn of new leaders. A broker in ZooKeeper mode stays in sync for as long as it
-            // is in /brokers/ids, unless the log says that it is shutting down.
+            // No leaders were moved, so a broker in KRaft mode need not wait for other brokers to learn of them. A
+            // broker in ZooKeeper mode must wait until the log says that it is shutting down, because otherwise it
+            // would stay in ISRs for as long as it is in /brokers/ids.
             return if registered.is_migrating_zk_broker { Self::MovingLeaders } else { Self::MayStop };
         }
+
         let since = match before {
             Some(Self::MayStop) => return Self::MayStop,
             Some(Self::LeadsNothing(since)) => since,

@@ -52,9 +52,9 @@ impl<'a> ClusterView<'a> {
         self.image.features().metadata_version().unwrap_or(self.settings.metadata_version)
     }
 
-    /// Whether this controller takes part in a migration whose log is in `state`: it needs the flag to begin one, but
-    /// not to continue.
-    pub(crate) fn takes_part(&self, state: ZkMigrationState) -> bool {
+    /// Whether this controller takes part in a migration whose log is in `state`. It needs
+    /// `zookeeper.metadata.migration.enable` to begin a migration, but not to continue one.
+    pub(crate) fn takes_part_in_migration(&self, state: ZkMigrationState) -> bool {
         self.settings.migration_enabled || state == ZkMigrationState::Migration
     }
 
@@ -75,9 +75,10 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The broker's last request, if it was refused and really came from that broker: in ZooKeeper mode, without a
-    /// valid session, and with the listeners of its entry in `/brokers/ids`. Another client that uses its id must not
-    /// harm it, for example a broker of another cluster that was configured with our controllers' addresses.
-    pub(crate) fn own_refused_request(&self, id: NodeId) -> Option<&'a RefusedRequest> {
+    /// valid session, and with the listeners of its entry in `/brokers/ids`. A request from another process with the
+    /// same id must not count against the broker. That process may be a broker of another cluster, for example, which
+    /// was configured with our controllers' addresses.
+    pub(crate) fn genuine_refused_request(&self, id: NodeId) -> Option<&'a RefusedRequest> {
         let refused = self.sessions.refused(id)?;
         let is_other_process = refused.refusal.error() == ResponseError::DuplicateBrokerRegistration;
         let request = &refused.request;

@@ -92,7 +92,7 @@ pub struct ObservedMarker {
     pub sync: SyncState,
     /// End of the batch in progress (exclusive).
     pub batch_end: Option<Offset>,
-    /// The number of its ops that are in ZooKeeper.
+    /// How many ops of the batch in progress are in ZooKeeper already.
     pub next_op: u32,
     /// The version of the projection code that planned the batch's ops.
     pub projection: u32,
@@ -127,11 +127,11 @@ pub struct ZkFacts {
 }
 
 impl ZkFacts {
-    /// Whether the quorum that wrote the marker still has the role. It has lost it if `/controller` was deleted, because a
-    /// broker is then elected, which changes the version of `/controller_epoch`.
+    /// Whether the quorum that wrote the marker still has the controller role. It loses the role if `/controller` is
+    /// deleted, because a broker is then elected, which changes the version of `/controller_epoch`.
     pub fn is_role_as_claimed(&self) -> bool {
         let claimed = self.marker.as_ref().and_then(|marker| marker.epoch_zk_version);
-        self.controller.is_some() && self.controller_epoch.is_some_and(|now| Some(now.zk_version) == claimed)
+        self.controller.is_some() && self.controller_epoch.is_some_and(|current| Some(current.zk_version) == claimed)
     }
 }
 
@@ -353,7 +353,8 @@ impl From<ClaimRefusal> for Error {
 /// If the operator overrules ([`ExpectedContent::LogOverruling`]), the rows that end with "governed elsewhere", and "claim,
 /// resume", end with "claim, full sync" instead; all others stay as they are.
 ///
-/// `voters` are the ids of our quorum's voters, `projection` is the version of our planning code.
+/// `own` is this controller's id and epoch, and `voters` are the ids of our quorum's voters. `projection` is the
+/// version of our planning code, which turns changes of the log into operations on znodes.
 ///
 /// # Errors
 /// The refusal in the first row that matches.
@@ -376,6 +377,7 @@ pub fn decide_claim(
     check_newest_log(facts, own, expected)?;
     let writer = facts.marker.as_ref().and_then(|marker| marker.writer);
     check_same_log(writer, own, expected)?;
+
     // Our controllers create the marker in the same multi as their claim. So at the first claim, a KRaft controller
     // without a marker belongs to another quorum, or its marker was deleted.
     let is_first_claim = matches!(expected, ExpectedContent::Nothing) && facts.marker.is_none();
@@ -385,15 +387,16 @@ pub fn decide_claim(
     {
         return Err(ClaimRefusal::ControllerWithoutMarker { holder: holder.id, holder_epoch });
     }
+
     let controller = controller_step(facts.controller, own)?;
     check_newest_leader(writer, own)?;
 
-    let ours = check_governed_by_us(facts, controller_epoch, own, voters);
+    let governed_by_us = check_governed_by_us(facts, controller_epoch, own, voters);
     let is_overruling_unfinished = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);
     let overrules = match expected {
         ExpectedContent::Nothing => false,
-        ExpectedContent::Log(_) => ours.map(|()| is_overruling_unfinished)?,
-        ExpectedContent::LogOverruling(_) => ours.is_err() || is_overruling_unfinished,
+        ExpectedContent::Log(_) => governed_by_us.map(|()| is_overruling_unfinished)?,
+        ExpectedContent::LogOverruling(_) => governed_by_us.is_err() || is_overruling_unfinished,
     };
 
     let (next, position) = match (expected, &facts.marker) {
@@ -416,9 +419,9 @@ pub fn decide_claim(
         }
         (ExpectedContent::Log(extent), Some(marker)) => {
             check_in_log(marker, extent)?;
-            let resumable =
+            let can_resume =
                 marker.sync == SyncState::Done && marker.projection == projection && marker.position != Position::START;
-            let next = if resumable { ClaimFollowUp::Resume } else { ClaimFollowUp::FullSync };
+            let next = if can_resume { ClaimFollowUp::Resume } else { ClaimFollowUp::FullSync };
             (next, marker.position)
         }
     };
@@ -430,7 +433,7 @@ pub fn decide_claim(
     Ok(ClaimPlan { controller_epoch, controller, marker, next, position, overrules })
 }
 
-/// Refuses a ZooKeeper that may have changes of another controller.
+/// Refuses the claim if another controller may have written to ZooKeeper since our quorum last did.
 fn check_governed_by_us(
     facts: &ZkFacts,
     controller_epoch: ObservedControllerEpoch,
@@ -438,12 +441,13 @@ fn check_governed_by_us(
     voters: &BTreeSet<NodeId>,
 ) -> Result<(), ClaimRefusal> {
     let Some(marker) = &facts.marker else { return check_held_by_us(facts.controller, voters) };
-    // The leader that began to overrule may continue. It has used up the operator's permission, so it has none when it
-    // claims again after a lost session.
-    let is_own = marker.writer.is_some_and(|writer| (writer.id, writer.epoch) == (own.id, own.epoch));
+    // The leader that began to overrule another controller may continue without the operator's permission. It used up
+    // that permission in its first claim, and may have to claim again after a lost session.
+    let is_written_by_this_leader =
+        marker.writer.is_some_and(|writer| (writer.id, writer.epoch) == (own.id, own.epoch));
     let reason = if marker.epoch_zk_version != Some(controller_epoch.zk_version) {
         marker.describe_epoch_change(controller_epoch.zk_version)
-    } else if marker.sync == SyncState::Overruling && !is_own {
+    } else if marker.sync == SyncState::Overruling && !is_written_by_this_leader {
         "an earlier leader began to overrule it, and did not finish".to_owned()
     } else {
         return Ok(());
@@ -451,7 +455,7 @@ fn check_governed_by_us(
     Err(ClaimRefusal::GovernedElsewhere { reason })
 }
 
-/// Refuses a log that is an old copy of the one that has registered in `/controller`.
+/// Refuses the claim if our log is an old copy of the log with which this node registered in `/controller`.
 ///
 /// The epochs of a log only rise, and each start of this controller begins a new one. So if `/controller` has our own
 /// id with a higher epoch than ours, it was written from a later state of this same log.
@@ -459,8 +463,8 @@ fn check_newest_log(facts: &ZkFacts, own: &KraftLeadership, expected: &ExpectedC
     let Some(ObservedController { id, kraft_epoch: Some(holder_epoch), .. }) = facts.controller else { return Ok(()) };
     // The caller has already refused foreign markers. Without a marker, our log can only have claimed before if the
     // metadata has been copied into it.
-    let of_this_log = facts.marker.is_some() || expected.extent().is_some();
-    if of_this_log && id == own.id && holder_epoch > own.epoch {
+    let may_have_claimed_before = facts.marker.is_some() || expected.extent().is_some();
+    if may_have_claimed_before && id == own.id && holder_epoch > own.epoch {
         return Err(ClaimRefusal::OldCopy { id, holder_epoch, own_epoch: own.epoch });
     }
     Ok(())
@@ -551,6 +555,7 @@ pub(crate) fn check_in_log(
             None => return Err(ahead(format!("but our log ends before offset {}", extent.end_offset))),
         }
     }
+
     match marker.batch_end {
         Some(end) if end > extent.end_offset => {
             Err(ahead(format!("with a batch up to {end} in progress, but our log ends before {}", extent.end_offset)))

@@ -157,6 +157,7 @@ impl RoleHolderKind {
 
 /// The inputs that all rows of the table at [`decide_rollback`] share.
 struct RollbackTable<'a> {
+    /// `/controller_epoch`, if it exists.
     epoch: Option<ObservedControllerEpoch>,
     /// The highest controller epoch of either kind, in ZooKeeper or in our log.
     highest: i64,
@@ -237,16 +238,17 @@ pub fn decide_rollback(
     }
 
     let holder = RoleHolderKind::of(facts.controller, own, voters);
-    let ours = facts.marker.as_ref().map(|marker| match marker.quorum {
+    let marker_check = facts.marker.as_ref().map(|marker| match marker.quorum {
         None if quorum.is_apache_kafka() => Ok(()),
         _ => check_own_marker(marker, quorum),
     });
+
     // A later migration may use the same node ids with another log. So once our log is sealed, only our own marker
     // proves that anything in ZooKeeper is still ours.
-    if own.sealed && !matches!(ours, Some(Ok(()))) {
+    if own.sealed && !matches!(marker_check, Some(Ok(()))) {
         return Ok(RollbackDecision::nothing(RollbackStartState::RolledBack));
     }
-    if let Some(Err(foreign)) = ours {
+    if let Some(Err(foreign)) = marker_check {
         return Err(RollbackRefusal::NotOurs(foreign));
     }
     if let RoleHolderKind::Foreign(holder, holder_epoch) = holder {
@@ -288,12 +290,13 @@ impl RollbackDecision {
 }
 
 impl RollbackTable<'_> {
+    /// The rows of the table in which `/migration` does not exist.
     fn without_marker(
         &self,
         holder: RoleHolderKind,
         partition_epoch_max: Option<ZkControllerEpoch>,
     ) -> Result<RollbackDecision, RollbackRefusal> {
-        let migrating = self.own.state == ZkMigrationState::Migration;
+        let is_migrating = self.own.state == ZkMigrationState::Migration;
         let is_epoch_too_low =
             self.epoch.is_some_and(|observed| partition_epoch_max.is_some_and(|highest| highest > observed.epoch));
         match holder {
@@ -303,45 +306,48 @@ impl RollbackTable<'_> {
                 unfinished: self.without_position(),
                 ..RollbackDecision::nothing(RollbackStartState::ControllerLeft)
             }),
-            RoleHolderKind::Vacant if migrating && is_epoch_too_low => Ok(RollbackDecision {
+            RoleHolderKind::Vacant if is_migrating && is_epoch_too_low => Ok(RollbackDecision {
                 raise: Some(self.raise()?),
                 ..RollbackDecision::nothing(RollbackStartState::EpochTooLow)
             }),
-            _ if migrating => Ok(RollbackDecision::nothing(RollbackStartState::RolledBack)),
+            _ if is_migrating => Ok(RollbackDecision::nothing(RollbackStartState::RolledBack)),
             _ => Ok(RollbackDecision::nothing(RollbackStartState::NothingTaken)),
         }
     }
 
+    /// The rows of the table in which `/migration` is ours.
     fn with_marker(
         &self,
         marker: &ObservedMarker,
         holder: RoleHolderKind,
     ) -> Result<RollbackDecision, RollbackRefusal> {
-        let migrating = self.own.state == ZkMigrationState::Migration;
-        if !migrating && marker.copy_is_complete() {
+        let is_migrating = self.own.state == ZkMigrationState::Migration;
+        if !is_migrating && marker.copy_is_complete() {
             let reason = "but this log has copied nothing yet".to_owned();
             return Err(RollbackRefusal::NotOurs(ClaimRefusal::AheadOfLog { marker: marker.position, reason }));
         }
-        if migrating {
+        if is_migrating {
             check_in_log(marker, &self.own.extent).map_err(RollbackRefusal::NotOurs)?;
         }
         let Some(epoch) = self.epoch else {
             return Err(RollbackRefusal::NoControllerEpoch { highest: self.highest });
         };
 
-        let found = if migrating { RollbackStartState::Migrating } else { RollbackStartState::RoleHeld };
-        let both = RollbackDecision { delete_marker: Some(marker.zk_version), ..RollbackDecision::nothing(found) };
-        let controller = match holder {
+        let start_state = if is_migrating { RollbackStartState::Migrating } else { RollbackStartState::RoleHeld };
+        let marker_deletion =
+            RollbackDecision { delete_marker: Some(marker.zk_version), ..RollbackDecision::nothing(start_state) };
+        let our_controller_version = match holder {
             RoleHolderKind::Ours(holder) => Some(holder.zk_version),
             _ => None,
         };
-        let unfinished = if migrating && marker.quorum.is_some() { self.describe_partial_write(marker) } else { None };
+        let unfinished =
+            if is_migrating && marker.quorum.is_some() { self.describe_partial_write(marker) } else { None };
 
         // Our marker records the version of `/controller_epoch` after the claim. Kafka's marker does not, so there the
         // claim holds as long as one of the quorum's voters is registered.
         let claim_holds = match (marker.quorum.is_some(), marker.epoch_zk_version) {
             (true, claimed) => claimed == Some(epoch.zk_version),
-            (false, _) => controller.is_some(),
+            (false, _) => our_controller_version.is_some(),
         };
         if claim_holds {
             if let RoleHolderKind::Broker(holder) = holder {
@@ -349,12 +355,13 @@ impl RollbackTable<'_> {
             }
             return Ok(RollbackDecision {
                 raise: Some(self.raise()?),
-                delete_controller: controller,
+                delete_controller: our_controller_version,
                 unfinished,
-                ..both
+                ..marker_deletion
             });
         }
 
+        // Our claim no longer holds, so another controller has been active since.
         if let Some(unfinished) = unfinished {
             let reason = marker.describe_epoch_change(epoch.zk_version);
             return Err(RollbackRefusal::GovernedElsewhere { reason, unfinished });
@@ -368,8 +375,8 @@ impl RollbackTable<'_> {
         Ok(RollbackDecision {
             start_state: RollbackStartState::MarkerLeft,
             raise,
-            delete_controller: controller,
-            ..both
+            delete_controller: our_controller_version,
+            ..marker_deletion
         })
     }
 
@@ -385,12 +392,14 @@ impl RollbackTable<'_> {
                 marker.next_op
             ));
         }
-        if let Some(held) = self.own.drained {
-            if held == marker.position {
+
+        if let Some(paused_at) = self.own.drained {
+            if paused_at == marker.position {
                 return None;
             }
-            return Some(format!("dual-write is paused at {held}, but /migration is at {}", marker.position));
+            return Some(format!("dual-write is paused at {paused_at}, but /migration is at {}", marker.position));
         }
+
         // The first full sync leaves the marker at the start until it ends, so the position does not show whether it
         // has begun.
         if marker.sync != SyncState::Done {
@@ -408,6 +417,7 @@ impl RollbackTable<'_> {
         None
     }
 
+    /// The write that raises `/controller_epoch` above every epoch that brokers may have seen.
     fn raise(&self) -> Result<RaisedEpoch, RollbackRefusal> {
         let epoch = self.epoch.ok_or(RollbackRefusal::NoControllerEpoch { highest: self.highest })?;
         Ok(RaisedEpoch { present: epoch.epoch, zk_version: epoch.zk_version, raised: raise_above(self.highest)? })

@@ -56,7 +56,7 @@ impl StoreState {
     /// | was claimed by another copy of that log, whose epoch began at another time | is refused: `Corrupt` |
     /// | anything else, and the log has copied nothing | is followed by the copy |
     /// | has finished a full sync | resumes |
-    /// | has not, or the operator overrules another controller | is followed by a full sync |
+    /// | has not finished one, or the operator overrules another controller | is followed by a full sync |
     ///
     /// # Errors
     /// `ControllerFenced` or `Corrupt`, not applied, as in the table.
@@ -66,14 +66,15 @@ impl StoreState {
             if holder.epoch > leadership.epoch || holder.epoch == leadership.epoch && holder.id != leadership.id {
                 return Err(refuse_fenced(leadership, &holder));
             }
-            let began_here = expected.extent().and_then(|extent| extent.epoch_start_times.get(&holder.epoch));
-            if let Some(there) = epoch_began
-                && let Some(here) = began_here
-                && there != *here
+            let began_in_our_log = expected.extent().and_then(|extent| extent.epoch_start_times.get(&holder.epoch));
+            if let Some(theirs) = epoch_began
+                && let Some(ours) = began_in_our_log
+                && theirs != *ours
             {
                 return corrupt(format!("another copy of the log of node {} has claimed the store", leadership.id));
             }
         }
+
         let epoch_in_log = |last| expected.extent().and_then(|extent| extent.epoch_at(last));
         if self.position.last().is_some_and(|last| epoch_in_log(last) != Some(self.position.epoch)) {
             return corrupt(format!(
@@ -81,6 +82,7 @@ impl StoreState {
                 self.position, leadership.id
             ));
         }
+
         let next = match expected {
             ExpectedContent::Nothing => ClaimFollowUp::Copy,
             ExpectedContent::Log(_) if self.is_synced => ClaimFollowUp::Resume,

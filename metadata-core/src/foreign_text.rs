@@ -57,7 +57,7 @@ impl fmt::Write for EscapingWriter<'_, '_> {
 
 /// Control characters except the tab, Unicode's line breaks, and the marks that reorder text (Unicode's UAX #9).
 fn is_unprintable(character: char) -> bool {
-    character.is_control() && character != '\t'
+    (character.is_control() && character != '\t')
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -84,38 +84,42 @@ impl ReplicaPlacer {
     /// # Errors
     /// There are not enough brokers, or all are fenced.
     pub fn place(&self, partition: PartitionId, start: usize, replicas: usize) -> Result<Vec<NodeId>, PlacementError> {
-        let alive = self.ring.len();
-        if replicas > alive + self.fenced.len() {
-            return Err(PlacementError::TooFewBrokers { replicas, brokers: alive + self.fenced.len() });
+        let live_count = self.ring.len();
+        if replicas > live_count + self.fenced.len() {
+            return Err(PlacementError::TooFewBrokers { replicas, brokers: live_count + self.fenced.len() });
         }
-        if alive == 0 {
+        if live_count == 0 {
             return Err(PlacementError::AllFenced);
         }
 
         let number = usize::try_from(partition.0).unwrap_or_default();
-        let first = start.wrapping_add(number) % alive;
+        let first = start.wrapping_add(number) % live_count;
         // The distance between leader and followers grows each time the leaders have gone once around the ring.
         // Otherwise all followers of one broker's partitions would be on the next broker. Within one such round the
         // distance is constant, so that followers are spread evenly too.
-        let shift = if alive > 1 { (start / alive).wrapping_add(number / alive) % (alive - 1) } else { 0 };
+        let shift =
+            if live_count > 1 { (start / live_count).wrapping_add(number / live_count) % (live_count - 1) } else { 0 };
         let mut rest: VecDeque<&PlacementCandidate> =
-            (1..alive).filter_map(|step| self.ring.get((first + step) % alive)).collect();
+            (1..live_count).filter_map(|step| self.ring.get((first + step) % live_count)).collect();
         if !rest.is_empty() {
             rest.rotate_left(shift % rest.len());
         }
 
         let mut chosen: Vec<&PlacementCandidate> = self.ring.get(first).into_iter().collect();
-        let mut racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|candidate| &candidate.rack).collect();
+        let mut used_racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|candidate| &candidate.rack).collect();
         while chosen.len() < replicas {
-            let in_unused_rack =
-                rest.iter().position(|candidate| racks.len() < self.racks && !racks.contains(&candidate.rack));
+            let in_unused_rack = rest
+                .iter()
+                .position(|candidate| used_racks.len() < self.racks && !used_racks.contains(&candidate.rack));
             // Prefer a live broker in an unused rack, then any live broker, and only then a fenced one.
             let next = rest.remove(in_unused_rack.unwrap_or(0));
-            let Some(candidate) = next.or_else(|| self.fenced.get(chosen.len().saturating_sub(alive))) else { break };
-            racks.insert(&candidate.rack);
-            if racks.len() >= self.racks {
+            let Some(candidate) = next.or_else(|| self.fenced.get(chosen.len().saturating_sub(live_count))) else {
+                break;
+            };
+            used_racks.insert(&candidate.rack);
+            if used_racks.len() >= self.racks {
                 // Every rack was used once, so the next round begins.
-                racks.clear();
+                used_racks.clear();
             }
             chosen.push(candidate);
         }

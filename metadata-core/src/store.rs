@@ -374,8 +374,9 @@ pub trait StoreWriter: Send {
     /// submitted will ever happen. A writer that stopped because of a failed batch can continue from there.
     ///
     /// # Errors
-    /// An earlier failed batch causes no error here: the failure is cleared. `ControllerFenced` if there is a newer claim, or this member no longer leads.
-    /// `Unavailable`: the outcome is still unknown; call this again, or claim again.
+    /// An earlier failed batch causes no error here: the failure is cleared. `ControllerFenced` if there is a newer
+    /// claim, or this member no longer leads. `Unavailable`: the outcome is still unknown; call this again, or claim
+    /// again.
     async fn barrier(&mut self) -> Result<Position>;
 
     /// Makes the store equal to `image`, at `image.position()`: compares, writes only differences, and deletes before

@@ -16,6 +16,9 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
+/// The length of 16 bytes in base64 with padding.
+const PADDED_TEXT_LENGTH: usize = 24;
+
 /// A 16-byte id. Its text form is Kafka's: URL-safe base64 without padding, 22 characters
 /// (`clients/.../common/Uuid.java`). Ordered as its bytes are.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -89,7 +92,7 @@ impl FromStr for Uuid {
     /// character; a text that has some is another spelling of the same id.
     fn from_str(text: &str) -> Result<Self, ParseUuidError> {
         let error = || ParseUuidError { text: text.to_owned() };
-        if text.len() > 24 {
+        if text.len() > PADDED_TEXT_LENGTH {
             return Err(error());
         }
         let bytes = LENIENT.decode(text).map_err(|_| error())?;

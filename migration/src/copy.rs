@@ -73,6 +73,7 @@ pub(crate) async fn copy(
     if let Some(loaded) = sink.loaded.take() {
         check.confirm(loaded, position).await?;
     }
+
     // The range of producer ids is part of the same transaction, so that the log never hands out an id before it has a
     // range of its own.
     let reserved = writer.reserve_producer_ids(None).await?;
@@ -111,7 +112,7 @@ impl RecordSink for DiscardingSink {
         let mut scratch = Vec::new();
         for record in &records {
             scratch.clear();
-            record.encode(&mut scratch).map_err(unwritable(record.record.name()))?;
+            record.encode(&mut scratch).map_err(unwritable_error(record.record.name()))?;
         }
         Ok(())
     }
@@ -165,7 +166,7 @@ impl LogAppender<'_> {
 }
 
 /// The error for a record that no log can hold.
-fn unwritable(record: &'static str) -> impl FnOnce(EncodeError) -> Error {
+fn unwritable_error(record: &'static str) -> impl FnOnce(EncodeError) -> Error {
     move |error| {
         Error::not_applied(ErrorKind::Invalid, format!("a {record} can't be written into the log")).with_source(error)
     }
@@ -183,7 +184,7 @@ impl RecordSink for LogAppender<'_> {
         }
         for record in records {
             let name = record.record.name();
-            if let Some(full) = self.chunker.add(record).map_err(unwritable(name))? {
+            if let Some(full) = self.chunker.add(record).map_err(unwritable_error(name))? {
                 self.append(full, TransactionPart::In).await?;
             }
         }

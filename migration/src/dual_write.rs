@@ -77,8 +77,8 @@ impl AcknowledgedImage {
     }
 }
 
-/// A request to pause. The answer is the image that ZooKeeper then holds exactly; writing resumes once the guard is
-/// dropped.
+/// A request to pause. The answer is the image that ZooKeeper then holds exactly. Writing resumes once the sender of
+/// `released` is dropped.
 pub(crate) struct HoldRequest {
     pub(crate) answer: oneshot::Sender<Result<MetadataImage>>,
     pub(crate) released: oneshot::Receiver<()>,
@@ -162,6 +162,14 @@ pub(crate) enum DualWriteEnd {
     Finalized,
     /// It was asked to stop, so that ZooKeeper is claimed again and compared as a whole.
     ResyncRequested,
+}
+
+/// Which entities in ZooKeeper are read, to find what brokers have written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ImportScope {
+    /// Only those for which there was a notification.
+    Notified,
+    Everything,
 }
 
 /// How many times the append of POST_MIGRATION is tried, if the log keeps growing in between.
@@ -281,12 +289,12 @@ impl DualWriter {
         // A postponed topic is imported once its name is free. Only a read of everything finds it again.
         let is_free = |name: &String| self.deleted_topics.check_name(name, &self.log.image()).is_ok();
         if self.postponed_topics.extract_if(.., is_free).count() > 0 {
-            self.import_broker_writes(true).await?;
+            self.import_broker_writes(ImportScope::Everything).await?;
             return Ok(ControlFlow::Continue(()));
         }
         let has_new_topics = self.first_configs.as_ref().is_some_and(FirstConfigs::has_unchecked);
         if wait_for_foreign_write(&mut *self.writer).now_or_never().is_some() || has_new_topics {
-            self.import_broker_writes(false).await?;
+            self.import_broker_writes(ImportScope::Notified).await?;
             return Ok(ControlFlow::Continue(()));
         }
 
@@ -302,6 +310,7 @@ impl DualWriter {
             // With nothing to write there will be no acknowledgement, so check the claim explicitly.
             self.drain_and_confirm().await?;
         }
+
         // The branches are polled in a fixed order, so that a run can be replayed. Answers come first, because they
         // make room for more batches, and let the log drop the records that ZooKeeper has (`MetadataLog::hold`).
         tokio::select! {
@@ -309,7 +318,7 @@ impl DualWriter {
             answer = wait_for_answer(&mut self.in_flight) => self.acknowledge(answer)?,
             Some(request) = requests.recv() => return self.serve(request).await,
             Some(turn) = turns.recv() => self.serve_settings_turn(turn).await?,
-            () = wait_for_foreign_write(&mut *self.writer) => self.import_broker_writes(false).await?,
+            () = wait_for_foreign_write(&mut *self.writer) => self.import_broker_writes(ImportScope::Notified).await?,
             grown = self.log.wait_for_commit(replayed_end) => drop(grown?),
             () = tokio::time::sleep(CONFIRM_EVERY), if self.in_flight.is_empty() => self.drain_and_confirm().await?,
         }
@@ -322,7 +331,7 @@ impl DualWriter {
         match request {
             DualWriteRequest::Hold(hold) if hold.answer.is_closed() => Ok(ControlFlow::Continue(())),
             DualWriteRequest::Hold(hold) => {
-                self.import_broker_writes(true).await?;
+                self.import_broker_writes(ImportScope::Everything).await?;
                 self.pause(hold).await.map(ControlFlow::Continue)
             }
             DualWriteRequest::Resync => {
@@ -330,7 +339,7 @@ impl DualWriter {
                 Ok(ControlFlow::Break(DualWriteEnd::ResyncRequested))
             }
             DualWriteRequest::Finalize(finalize) => {
-                self.import_broker_writes(true).await?;
+                self.import_broker_writes(ImportScope::Everything).await?;
                 self.finalize(finalize).await
             }
         }
@@ -341,16 +350,17 @@ impl DualWriter {
         if answer.is_closed() {
             return Ok(());
         }
-        self.import_broker_writes(false).await?;
-        let (changes, mut asked) = mpsc::channel(1);
+        self.import_broker_writes(ImportScope::Notified).await?;
+
+        let (changes, mut requested_changes) = mpsc::channel(1);
         // If the client is gone, it requests no changes.
         let _ = answer.send(SettingsTurn { changes });
-        while let Some(SettingsChange { records, answer }) = asked.recv().await {
-            let changed = self.change(records).await;
+        while let Some(SettingsChange { records, answer }) = requested_changes.recv().await {
+            let result = self.change_settings(records).await;
             // `Invalid` concerns only this change. Any other error also ends dual-write.
-            let fatal_error = changed.as_ref().err().filter(|error| error.kind() != ErrorKind::Invalid);
+            let fatal_error = result.as_ref().err().filter(|error| error.kind() != ErrorKind::Invalid);
             let fatal_error = fatal_error.map(|error| Error::unknown(error.kind(), error.to_string()));
-            let _ = answer.send(changed);
+            let _ = answer.send(result);
             if let Some(error) = fatal_error {
                 return Err(error);
             }
@@ -383,6 +393,7 @@ impl DualWriter {
         if batches.is_empty() {
             return Ok(false);
         }
+
         for batch in self.merge(batches)? {
             self.writer.wait_until_ready().await?;
             self.submit(batch);
@@ -395,6 +406,7 @@ impl DualWriter {
     async fn finalize(&mut self, request: FinalizeRequest) -> Result<ControlFlow<DualWriteEnd>> {
         let FinalizeRequest { guard, projection, epoch, dry_run, answer } = request;
         self.drain_and_confirm().await?;
+
         let mut blockers = guard(&self.before);
         if blockers.is_empty() {
             match projection.compare(&self.before, DIFFERENCES_NAMED).await {
@@ -412,6 +424,7 @@ impl DualWriter {
                 }
             }
         }
+
         if blockers.is_empty() {
             match self.append_post_migration(&guard, epoch).await {
                 Ok(Ok(end)) => {
@@ -431,6 +444,7 @@ impl DualWriter {
                 }
             }
         }
+
         let _ = answer.send(Ok(FinalizationOutcome::Refused(blockers)));
         Ok(ControlFlow::Continue(()))
     }
@@ -479,13 +493,13 @@ impl DualWriter {
         Ok(log_keeps_growing)
     }
 
-    /// Copies into the log the settings and topics that brokers have written directly to ZooKeeper. With `everything`,
-    /// all of them are read, not only those for which there was a notification.
-    async fn import_broker_writes(&mut self, everything: bool) -> Result<()> {
+    /// Copies into the log the settings and topics that brokers have written directly to ZooKeeper.
+    async fn import_broker_writes(&mut self, scope: ImportScope) -> Result<()> {
         self.catch_up().await?;
         self.check_first_configs().await?;
+
         let Some(settings) = self.writer.shared_settings() else { return Ok(()) };
-        let lacking = settings.read_missing_records(&self.before, everything).await?;
+        let lacking = settings.read_missing_records(&self.before, scope == ImportScope::Everything).await?;
         let topics = shared_settings::topic_ids(&lacking);
         if self.append_settings(lacking).await? {
             self.catch_up().await?;
@@ -506,36 +520,39 @@ impl DualWriter {
     }
 
     /// Appends what ZooKeeper has and the log lacks. Returns whether there was anything.
-    async fn append_settings(&mut self, lacking: Vec<VersionedRecord>) -> Result<bool> {
-        self.postpone_reused_topic_names(shared_settings::topic_names(&lacking)).await;
+    async fn append_settings(&mut self, missing: Vec<VersionedRecord>) -> Result<bool> {
+        self.postpone_reused_topic_names(shared_settings::topic_names(&missing)).await;
         let mut appended = false;
-        for records in shared_settings::split_into_appends(lacking) {
-            let fitting = |image: &MetadataImage| {
+        for records in shared_settings::split_into_appends(missing) {
+            let choose_records = |image: &MetadataImage| {
                 let mut fitting = shared_settings::select_appendable(&records, image, &self.postponed_topics);
                 self.deleted_topics
                     .raise_leader_epochs(fitting.iter_mut().map(|versioned| &mut versioned.record), image);
                 fitting
             };
-            appended |= append_at_the_end(&*self.log, self.epoch, fitting).await?.is_some();
+            appended |= append_at_the_end(&*self.log, self.epoch, choose_records).await?.is_some();
         }
         Ok(appended)
     }
 
     /// Postpones those of these new topics whose names are still taken by deleted ones.
     async fn postpone_reused_topic_names(&mut self, names: Vec<&str>) {
+        // All of these names leave the set here. Those that are still taken are put back below.
         let not_yet_postponed: Vec<_> =
             names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
+
         // Wait briefly, because the deletion usually ends within milliseconds, whereas finding a postponed topic again
         // takes a read of everything.
         let image = self.log.image();
         _ = tokio::time::timeout(TOPIC_DELETION_WAIT, self.deleted_topics.wait_until_free(&not_yet_postponed, &image))
             .await;
+
         let taken = names.into_iter().filter(|name| self.deleted_topics.check_name(name, &image).is_err());
         self.postponed_topics.extend(taken.map(str::to_owned));
     }
 
     /// Changes settings in ZooKeeper, and then in the log. Returns `None` if the change must be decided again.
-    async fn change(&mut self, records: Vec<VersionedRecord>) -> Result<Option<Position>> {
+    async fn change_settings(&mut self, records: Vec<VersionedRecord>) -> Result<Option<Position>> {
         if self.log.image().position() != self.before.position() {
             self.catch_up().await?;
         }
@@ -612,16 +629,18 @@ impl DualWriter {
             // Start a new batch before the deletion of a topic that the pending records create. Otherwise neither image
             // of the batch would have that topic, and if a broker created it, its znodes would stay in ZooKeeper.
             if self.batch_end.is_none() && shared_settings::deletes_topic_created_in(&batch.records, &self.records) {
-                merged.extend(self.cut());
+                merged.extend(self.cut_batch());
             }
+
             replay(&mut self.loader, &batch)?;
             self.records
                 .extend(batch.records.iter().filter(|versioned| !is_transaction_record(&versioned.record)).cloned());
+
             let cut_here = match self.batch_end {
                 Some(end) => batch.end_offset >= end,
                 None => index + 1 == count || self.records.len() >= RECORDS_PER_BATCH,
             };
-            if cut_here && let Some(batch) = self.cut() {
+            if cut_here && let Some(batch) = self.cut_batch() {
                 self.batch_end = None;
                 merged.push(batch);
             }
@@ -630,7 +649,7 @@ impl DualWriter {
     }
 
     /// The records replayed since the last batch, as one batch; `None` within a transaction.
-    fn cut(&mut self) -> Option<MetadataBatch> {
+    fn cut_batch(&mut self) -> Option<MetadataBatch> {
         if self.loader.in_transaction() {
             return None;
         }
@@ -691,6 +710,7 @@ pub(crate) fn newer_leader_error(newer: KRaftLeaderEpoch, ours: KRaftLeaderEpoch
     )
 }
 
+/// The store's answer to a batch, with the batch's number of records and the image after it.
 struct BatchAnswer {
     position: Result<Position>,
     records: u64,

@@ -8,7 +8,7 @@
 //! | divergence | a znode differs from what the log says, or the comparison covered nothing |
 //! | requests | an old tool has left a request in ZooKeeper that was not carried out |
 //! | lag | ZooKeeper lacks a record: POST_MIGRATION is appended at exactly the offset that ZooKeeper confirmed |
-//! | the application's | its [`FinalizationCheck`] objects |
+//! | application | its [`FinalizationCheck`] has an objection |
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -175,10 +175,11 @@ pub(crate) fn blockers(
     options: FinalizeOptions,
 ) -> Vec<FinalizationBlocker> {
     let mut blockers = Vec::new();
-    match present {
-        _ if options.despite_brokers => {}
-        Some(present) => add_remaining_brokers(image, present, &mut blockers),
-        None => blockers.push(FinalizationBlocker::BrokersUnknown),
+    if !options.despite_brokers {
+        match present {
+            Some(present) => add_remaining_brokers(image, present, &mut blockers),
+            None => blockers.push(FinalizationBlocker::BrokersUnknown),
+        }
     }
     if let Some(peers) = peers.filter(|peers| peers.flags != PeerFlags::Nowhere) {
         blockers.extend(peers.disagreeing.iter().cloned().map(FinalizationBlocker::Controller));

@@ -14,7 +14,7 @@
 //! | are empty | know no topic of that name | an accident: they are put back, unless they were written again since |
 //! | are empty | may know it: ZooKeeper was slow, or the topic is older than this claim | they stay empty, as with Kafka's controller |
 
-#![expect(clippy::disallowed_methods, reason = "a broker's write is waited for")]
+#![expect(clippy::disallowed_methods, reason = "the check waits for a broker's write")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -140,11 +140,11 @@ impl FirstConfigs {
     /// Records that ZooKeeper has acknowledged `image`, and schedules the check of the new topics that brokers don't
     /// know yet.
     pub(crate) fn note_written(&mut self, image: &MetadataImage) {
-        for (id, name) in
-            new_topics_with_configs(&self.written, image).filter(|(_, name)| self.disclosure.is_withheld(name))
-        {
-            self.unchecked.insert(id, Arc::clone(name));
-            self.due = Instant::now() + BROKER_WRITE_WAIT;
+        for (id, name) in new_topics_with_configs(&self.written, image) {
+            if self.disclosure.is_withheld(name) {
+                self.unchecked.insert(id, Arc::clone(name));
+                self.due = Instant::now() + BROKER_WRITE_WAIT;
+            }
         }
         self.written = image.clone();
         self.publish();

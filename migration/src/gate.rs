@@ -31,7 +31,7 @@
 //! - Answer a [`GateError`] with its [`kafka_error_code`](GateError::kafka_error_code).
 //! - [`Gate::status`] has the figures, `ZooKeeperBlockingKRaftMillis` among them.
 
-#![expect(clippy::disallowed_methods, reason = "writes wait here, and time passes")]
+#![expect(clippy::disallowed_methods, reason = "the gate makes writes wait, and measures for how long")]
 
 mod admission;
 mod error;
@@ -145,8 +145,8 @@ impl GateState {
 impl Gate {
     /// Creates a gate whose first observation is `first`.
     pub fn new(first: GateObservation, budget: DivergenceBudget) -> Self {
-        let (seen, _) = watch::channel(first);
-        let shared = GateState { budget, observation: seen, counters: Mutex::default(), start: Instant::now() };
+        let (observation, _) = watch::channel(first);
+        let shared = GateState { budget, observation, counters: Mutex::default(), start: Instant::now() };
         let gate = Self { shared: Arc::new(shared) };
         gate.update(first);
         gate
@@ -164,14 +164,15 @@ impl Gate {
         let now = self.shared.now();
         let alarm_event = {
             let mut counters = self.shared.lock_counters();
-            let decision = |seen| std::mem::discriminant(&admission(seen, WriteClass::Administrative, budget));
+            let decision =
+                |observation| std::mem::discriminant(&admission(observation, WriteClass::Administrative, budget));
             self.shared.observation.send_if_modified(|present| {
                 // Waiting writes are woken only by changes that may affect the decision, not by every step of the lag.
                 let before = std::mem::replace(present, observation);
                 before.phase != observation.phase || decision(before) != decision(observation)
             });
-            let waits = counters.waiting > 0;
-            counters.alarm.observe(observation, budget, waits, now)
+            let has_waiting_writes = counters.waiting > 0;
+            counters.alarm.observe(observation, budget, has_waiting_writes, now)
         };
         match alarm_event {
             Some(AlarmEvent::Exceeded(lag)) => {
@@ -200,10 +201,11 @@ impl Gate {
     pub async fn pass(&self, class: WriteClass, wait_max: Duration) -> Result<GatePass, GateError> {
         let mut updates = self.shared.observation.subscribe();
         // `borrow_and_update` holds a lock, so the value is copied out at once.
-        let seen = *updates.borrow_and_update();
-        if let Some(answer) = self.answer(seen, class, Duration::ZERO) {
+        let observation = *updates.borrow_and_update();
+        if let Some(answer) = self.answer(observation, class, Duration::ZERO) {
             return answer;
         }
+
         let ticket = WaitTicket::take(&self.shared);
         let deadline = sleep(wait_max);
         tokio::pin!(deadline);
@@ -214,12 +216,12 @@ impl Gate {
                 _ = updates.changed() => false,
                 () = &mut deadline => true,
             };
-            let seen = *updates.borrow_and_update();
-            if let Some(answer) = self.answer(seen, class, ticket.waited()) {
+            let observation = *updates.borrow_and_update();
+            if let Some(answer) = self.answer(observation, class, ticket.waited()) {
                 return answer;
             }
             if out_of_time {
-                return Err(self.timed_out(seen, class, &ticket));
+                return Err(self.record_timeout(observation, class, &ticket));
             }
         }
     }
@@ -229,25 +231,26 @@ impl Gate {
     /// # Errors
     /// `Refused`, as [`Self::pass`].
     pub fn try_pass(&self, class: WriteClass) -> Result<Option<GatePass>, GateError> {
-        let seen = *self.shared.observation.borrow();
-        self.answer(seen, class, Duration::ZERO).transpose()
+        let observation = *self.shared.observation.borrow();
+        self.answer(observation, class, Duration::ZERO).transpose()
     }
 
     /// The result of [`Self::pass`] for this observation; `None` if the write must wait.
     fn answer(
         &self,
-        seen: GateObservation,
+        observation: GateObservation,
         class: WriteClass,
         waited: Duration,
     ) -> Option<Result<GatePass, GateError>> {
-        match admission(seen, class, self.shared.budget) {
+        match admission(observation, class, self.shared.budget) {
             GateDecision::Pass => Some(Ok(GatePass { class, waited })),
-            GateDecision::Refuse(refusal) => Some(Err(GateError::Refused { class, phase: seen.phase, refusal })),
+            GateDecision::Refuse(refusal) => Some(Err(GateError::Refused { class, phase: observation.phase, refusal })),
             GateDecision::Wait(_) => None,
         }
     }
 
-    fn timed_out(&self, seen: GateObservation, class: WriteClass, ticket: &WaitTicket<'_>) -> GateError {
+    /// Counts a write that has waited in vain, and returns its error.
+    fn record_timeout(&self, observation: GateObservation, class: WriteClass, ticket: &WaitTicket<'_>) -> GateError {
         let now = self.shared.now();
         let mut counters = self.shared.lock_counters();
         counters.timed_out += 1;
@@ -255,7 +258,7 @@ impl Gate {
             Some(since) => now.saturating_sub(since),
             None => Duration::ZERO,
         };
-        let reason = match seen.lag {
+        let reason = match observation.lag {
             Some(lag) => WaitReason::OverBudget(lag),
             None => WaitReason::LagUnknown,
         };

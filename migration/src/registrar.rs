@@ -111,6 +111,7 @@ impl BrokerRegistrar {
                 RegistrarStep::Pause => self.pause(known).await?,
                 RegistrarStep::Wait => self.wait_for_input(known).await?,
             }
+
             let image = self.log.image();
             let RegistrationPlan { mut changes, kept_out } = self.decide(&image);
             let log_end = image.position();
@@ -125,6 +126,7 @@ impl BrokerRegistrar {
                 report.kept_out = kept_out;
                 kept_out_has_changed || log_has_moved
             });
+
             changes.truncate(CHANGES_PER_APPEND);
             next = if changes.is_empty() { RegistrarStep::Wait } else { self.write(&changes, &image).await };
         }
@@ -162,6 +164,7 @@ impl BrokerRegistrar {
             }
             Err(error) => error,
         };
+
         match error.kind() {
             // Another append came first.
             ErrorKind::Conflict => self.wait_for_pending_appends().await,
@@ -169,9 +172,10 @@ impl BrokerRegistrar {
                 let text = crate::failure::chain(&error);
                 tracing::warn!(error = text, "registrations were not written");
                 self.report.send_modify(|report| report.failure = Some(text));
-                match (kind, self.wait_for_pending_appends().await) {
+                self.wait_for_pending_appends().await;
+                match kind {
                     // The log refuses the records themselves.
-                    (ErrorKind::Invalid | ErrorKind::Unsupported, _) => RegistrarStep::Wait,
+                    ErrorKind::Invalid | ErrorKind::Unsupported => RegistrarStep::Wait,
                     // The next round sees in the image whether the append happened, and notices a lost leadership.
                     _ => RegistrarStep::Pause,
                 }

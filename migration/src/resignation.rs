@@ -10,23 +10,23 @@ use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 
-/// Whether the leader with the id `own` should resign. It should if it has not reached ZooKeeper for `patience` or
+/// Whether the leader with the id `own_id` should resign. It should if it has not reached ZooKeeper for `patience` or
 /// longer, and another voter announces that it does reach ZooKeeper; otherwise another leader would be no better. It
 /// never should if the log's `state` is POST_MIGRATION or NONE, because such a log does not need ZooKeeper.
 pub(crate) fn should_resign(
     state: ZkMigrationState,
-    own: NodeId,
+    own_id: NodeId,
     unreachable_for: Option<Duration>,
     patience: Duration,
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
 ) -> bool {
-    let reaches = |(id, announced): (&NodeId, &Option<ControllerAnnouncement>)| {
+    let is_other_voter_with_zookeeper = |(id, announced): (&NodeId, &Option<ControllerAnnouncement>)| {
         let Some(announced) = announced else { return false };
-        *id != own && announced.migration_enabled && announced.zookeeper_reachable == Some(true)
+        *id != own_id && announced.migration_enabled && announced.zookeeper_reachable == Some(true)
     };
     let needs_zookeeper = !matches!(state, ZkMigrationState::PostMigration | ZkMigrationState::None);
     let has_waited_enough = unreachable_for.is_some_and(|duration| duration >= patience);
-    needs_zookeeper && has_waited_enough && voters.iter().any(reaches)
+    needs_zookeeper && has_waited_enough && voters.iter().any(is_other_voter_with_zookeeper)
 }
 
 #[cfg(test)]

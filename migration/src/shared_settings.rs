@@ -1,8 +1,8 @@
 //! Settings and topics that brokers have written into ZooKeeper, on their way into the log.
 //!
-//! | the state of the log | what ZooKeeper says |
+//! | the state of the log | what happens to the change in ZooKeeper |
 //! | --- | --- |
-//! | no other change of the same setting: only the dual writer writes settings | is appended |
+//! | no other change of the same setting: only the dual writer writes settings | it is appended |
 //! | there is a topic of that name | a new topic is left out: no broker has its replicas yet, and the log's topic replaces it |
 //! | the topic was deleted | its configs are left out |
 //! | a broker may still serve a deleted topic of that name | a new topic waits: see [`DeletedTopics`](crate::propagate::DeletedTopics) |
@@ -19,17 +19,17 @@ use crate::copy::is_transaction_record;
 
 /// Divides the records that others have written into ZooKeeper, however many, into appends that a log accepts.
 pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>> {
-    let mut gathered = AppendChunker::default();
+    let mut chunker = AppendChunker::default();
     let mut appends = Vec::new();
     for record in written {
         let name = record.record.name();
-        match gathered.add(record) {
+        match chunker.add(record) {
             Ok(full) => appends.extend(full),
             // The reader of ZooKeeper does not return such records, and `status` names them, so this is not expected.
             Err(error) => tracing::error!(%error, record = name, "a record from ZooKeeper does not fit into a log"),
         }
     }
-    let rest = gathered.take();
+    let rest = chunker.take();
     if !rest.is_empty() {
         appends.push(rest);
     }
@@ -67,8 +67,8 @@ pub(crate) fn is_of_brokers_or_leaders(record: &VersionedRecord) -> bool {
     )
 }
 
-/// Whether any of these records deletes a topic that one of those `before` created.
-pub(crate) fn deletes_topic_created_in(records: &[VersionedRecord], before: &[VersionedRecord]) -> bool {
+/// Whether any of `records` deletes a topic that one of the `earlier` records created.
+pub(crate) fn deletes_topic_created_in(records: &[VersionedRecord], earlier: &[VersionedRecord]) -> bool {
     let removed = records.iter().filter_map(|record| match &record.record {
         MetadataRecord::RemoveTopic(removed) => Some(removed.topic_id),
         _ => None,
@@ -77,9 +77,9 @@ pub(crate) fn deletes_topic_created_in(records: &[VersionedRecord], before: &[Ve
     if removed.is_empty() {
         return false;
     }
-    before
+    earlier
         .iter()
-        .any(|record| matches!(&record.record, MetadataRecord::Topic(made) if removed.contains(&made.topic_id)))
+        .any(|record| matches!(&record.record, MetadataRecord::Topic(created) if removed.contains(&created.topic_id)))
 }
 
 /// The part of `written` that can be appended to a log that is at `image`, without the `postponed` topics.
@@ -88,12 +88,13 @@ pub(crate) fn select_appendable(
     image: &MetadataImage,
     postponed: &BTreeSet<String>,
 ) -> Vec<VersionedRecord> {
-    let is_known = |topic: &TopicRecord| image.topics().id(&topic.name).is_some() || postponed.contains(&topic.name);
+    let is_name_taken =
+        |topic: &TopicRecord| image.topics().id(&topic.name).is_some() || postponed.contains(&topic.name);
     let mut new_topics = Vec::new();
     let mut refused_topics = Vec::new();
     for versioned in written {
         match &versioned.record {
-            MetadataRecord::Topic(topic) if is_known(topic) => refused_topics.push(topic),
+            MetadataRecord::Topic(topic) if is_name_taken(topic) => refused_topics.push(topic),
             MetadataRecord::Topic(topic) => new_topics.push(topic),
             _ => {}
         }
@@ -109,7 +110,7 @@ pub(crate) fn select_appendable(
             continue;
         }
         let record = match &versioned.record {
-            MetadataRecord::Topic(topic) if is_known(topic) => continue,
+            MetadataRecord::Topic(topic) if is_name_taken(topic) => continue,
             MetadataRecord::Partition(partition) if !is_new_partition(partition, image, &new_topics) => continue,
             MetadataRecord::Partition(partition) => {
                 let placer = misplaced.contains(&partition.topic_id).then_some(&placer);
@@ -143,12 +144,14 @@ fn is_orphaned_config(config: &ConfigRecord, delta: &MetadataDelta, refused_topi
     delta.image().topics().id(name).is_none() || refused_topics.iter().any(|topic| topic.name == *name)
 }
 
-/// The topics with a replica on a node that is not a broker. A broker that creates a topic takes the controller for
-/// another broker, and spreads the replicas over it too.
+/// The topics with a replica on a node that is not a broker. A broker that creates a topic counts the controller as
+/// one of the brokers, and assigns replicas to it too.
 fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTreeSet<TopicId> {
-    let is_no_broker = |id: &NodeId| image.cluster().broker(*id).is_none();
+    let is_not_a_broker = |id: &NodeId| image.cluster().broker(*id).is_none();
     let topics = written.iter().filter_map(|record| match &record.record {
-        MetadataRecord::Partition(partition) if partition.replicas.iter().any(is_no_broker) => Some(partition.topic_id),
+        MetadataRecord::Partition(partition) if partition.replicas.iter().any(is_not_a_broker) => {
+            Some(partition.topic_id)
+        }
         _ => None,
     });
     topics.collect()
@@ -164,7 +167,7 @@ fn place_partition(
     image: &MetadataImage,
     placer: Option<&ReplicaPlacer>,
 ) -> PartitionRecord {
-    let live = |id: &NodeId| {
+    let is_live = |id: &NodeId| {
         image.cluster().broker(*id).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
     };
     let replicas = match placer {
@@ -173,7 +176,7 @@ fn place_partition(
         }
         None => created.replicas.clone(),
     };
-    let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
+    let in_sync: Vec<NodeId> = replicas.iter().copied().filter(is_live).collect();
     PartitionRecord {
         leader: in_sync.first().copied().unwrap_or(NodeId::NONE),
         // If none is alive, the first that comes back leads.

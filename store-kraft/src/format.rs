@@ -19,11 +19,12 @@ use crate::sidecar::Sidecar;
 
 /// The names that we create in a data directory. They don't prevent [`format`], so that it can be run again after an
 /// interruption.
-const OURS: [&str; 6] = [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
+const OWN_NAMES: [&str; 6] =
+    [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
 
 /// The name of something in a directory that we did not create, if there is anything.
 pub(crate) fn foreign_content(layout: &DirectoryLayout) -> Result<Option<String>> {
-    Ok(list_names(layout.root())?.into_iter().find(|name| !OURS.contains(&finished_name(name))))
+    Ok(list_names(layout.root())?.into_iter().find(|name| !OWN_NAMES.contains(&finished_name(name))))
 }
 
 pub(crate) fn format(
@@ -41,8 +42,10 @@ pub(crate) fn format(
         return refuse("the cluster id is empty".to_owned());
     }
     if metadata_version < MetadataVersion::V3_3_IV0 {
-        let least = MetadataVersion::V3_3_IV0;
-        return refuse(format!("a log can't be started at metadata version {metadata_version}, only from {least} on"));
+        let minimum = MetadataVersion::V3_3_IV0;
+        return refuse(format!(
+            "a log can't be started at metadata version {metadata_version}, only from {minimum} on"
+        ));
     }
     if let Some(name) = foreign_content(layout)? {
         return refuse(format!(

@@ -36,7 +36,7 @@ use crate::error::unavailable;
 use crate::format;
 use crate::health::LogHealth;
 pub use crate::open::RecoveryReport;
-use crate::open::{self, LogThreads, PeerServices};
+use crate::open::{self, LogThreads, PeerServices, StartedLog};
 use crate::options::KraftLogOptions;
 use crate::own_threads::OwnThreads;
 use crate::peer::announcer::{OwnAnnouncement, QuorumControllers};
@@ -170,7 +170,7 @@ impl KraftLog {
 
     pub(crate) async fn open_on(disk: FileSystem, options: KraftLogOptions) -> Result<Self> {
         let threads = OwnThreads::start(options.node_id).map_err(unavailable)?;
-        let (mut log, is_only_voter) =
+        let StartedLog { mut log, is_only_voter } =
             threads.run(Box::pin(open::open(disk, options))).await.map_err(unavailable)??;
         log.threads = Some(threads);
         if !is_only_voter {
@@ -253,8 +253,8 @@ impl KraftLog {
             return Err(Error::not_applied(ErrorKind::Conflict, message));
         }
         if state == ZkMigrationState::PreMigration && !metadata_version.supports_zk_migration_start() {
-            let least = MetadataVersion::V3_6_IV1;
-            let message = format!("a migration needs metadata version {least} or later, not {metadata_version}");
+            let minimum = MetadataVersion::V3_6_IV1;
+            let message = format!("a migration needs metadata version {minimum} or later, not {metadata_version}");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
 
@@ -522,22 +522,22 @@ impl KraftLog {
     /// `Unavailable`: the snapshot can't be written, and the log goes on without it. `Unavailable` or `Corrupt`: the
     /// log has stopped, now or earlier.
     pub async fn take_snapshot(&self) -> Result<Position> {
-        let failed = || self.health.error(WriteOutcome::NotApplied);
+        let stopped_error = || self.health.error(WriteOutcome::NotApplied);
         let mut view = self.view.clone();
-        let wanted = self.machine.read_snapshot_source().await.map_err(|_| failed())?.base.applied;
+        let wanted = self.machine.read_snapshot_source().await.map_err(|_| stopped_error())?.base.applied;
         loop {
             let (finished, failures) = {
                 let view = view.borrow_and_update();
                 (view.snapshots_finished, view.snapshots_failed.0)
             };
-            let newest = self.machine.read_current_snapshot().await.map_err(|_| failed())?;
+            let newest = self.machine.read_current_snapshot().await.map_err(|_| stopped_error())?;
             if let Some(newest) = newest.filter(|newest| newest.base.applied >= wanted) {
                 return Ok(newest.id().position());
             }
-            self.raft.trigger().snapshot().await.map_err(|_| failed())?;
+            self.raft.trigger().snapshot().await.map_err(|_| stopped_error())?;
             tokio::select! {
                 waited = view.wait_for(|view| view.snapshots_finished > finished || view.snapshots_failed.0 > failures) => {
-                    let view = waited.map_err(|_| failed())?;
+                    let view = waited.map_err(|_| stopped_error())?;
                     if view.snapshots_failed.0 > failures {
                         return Err(Error::not_applied(ErrorKind::Unavailable, view.snapshots_failed.1.clone()));
                     }
@@ -568,8 +568,8 @@ impl KraftLog {
     /// `Unavailable` or `Corrupt`: the log had already stopped for another reason, or the last sync failed. No
     /// acknowledged record is lost.
     pub async fn shutdown(&self) -> Result<()> {
-        let ending = self.shutdown_handles.lock().take();
-        let Some(ShutdownHandles { proposer, threads }) = ending else { return Ok(()) };
+        let handles = self.shutdown_handles.lock().take();
+        let Some(ShutdownHandles { proposer, threads }) = handles else { return Ok(()) };
         // Without a sender, the proposer ends once all appends are answered.
         self.appends.lock().take();
         let _ = proposer.await;
@@ -597,7 +597,7 @@ impl KraftLog {
         }
     }
 
-    /// Converts an append to a batch, or returns why that is impossible.
+    /// Checks an append and encodes it. Returns its epoch, its number of records, and the batch to propose.
     fn prepare(append: AppendRequest) -> Result<(KRaftLeaderEpoch, usize, ProposedBatch)> {
         let invalid = |message: String| Error::not_applied(ErrorKind::Invalid, message);
         append.check()?;
@@ -622,9 +622,9 @@ impl KraftLog {
         active_epoch(*self.leadership.borrow())
     }
 
-    fn submit(&self, arriving: ProposerMessage) -> Result<()> {
+    fn submit(&self, message: ProposerMessage) -> Result<()> {
         let appends = self.appends.lock();
-        let sent = appends.as_ref().is_some_and(|appends| appends.send(arriving).is_ok());
+        let sent = appends.as_ref().is_some_and(|appends| appends.send(message).is_ok());
         if sent { Ok(()) } else { Err(self.health.error(WriteOutcome::NotApplied)) }
     }
 }
@@ -665,10 +665,12 @@ impl MetadataLog for KraftLog {
         if active.is_some_and(|active| active != append.epoch) {
             return WriteReceipt::refused(fenced(append.epoch, active));
         }
+
         let (epoch, records, batch) = match Self::prepare(append) {
             Ok(prepared) => prepared,
             Err(error) => return WriteReceipt::refused(error),
         };
+
         let (answer, answered) = oneshot::channel();
         let queued = QueuedAppend { epoch, records, batch, since: Instant::now(), answer };
         if let Err(error) = self.submit(ProposerMessage::Append(queued)) {
@@ -741,6 +743,7 @@ impl MetadataLog for KraftLog {
         {
             return Ok(Some(recent));
         }
+
         let dir = self.layout.partition();
         let load = move || {
             let newest = list_snapshots(&dir)?.into_iter().rev().find(|id| id.end_offset <= end_offset);

@@ -106,11 +106,18 @@ struct RecoveredDirectory {
     recovery: RecoveryReport,
 }
 
-/// Opens the log. Also returns whether this is the only voter, now or once the quorum is formed.
-pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<(KraftLog, bool)> {
+/// A log whose threads and tasks are running.
+pub(crate) struct StartedLog {
+    pub(crate) log: KraftLog,
+    /// Whether this controller is the only voter, now or once the quorum is formed.
+    pub(crate) is_only_voter: bool,
+}
+
+/// Opens the log.
+pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<StartedLog> {
     // Listen first: if that fails, nothing has been changed.
     let listener = match &options.peers {
-        Some(peers) => Some((listen(peers).await?, security(peers)?)),
+        Some(peers) => Some((listen(peers).await?, load_transport_security(peers)?)),
         None => None,
     };
     let recover = {
@@ -154,7 +161,7 @@ async fn listen(peers: &PeerOptions) -> Result<TcpListener> {
     })
 }
 
-fn security(peers: &PeerOptions) -> Result<TransportSecurity> {
+fn load_transport_security(peers: &PeerOptions) -> Result<TransportSecurity> {
     match &peers.security {
         crate::options::PeerSecurity::Plaintext => Ok(TransportSecurity::Plaintext),
         #[cfg(feature = "tls")]
@@ -179,7 +186,7 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
     let lock = Arc::new(DirectoryLock::acquire(&layout.lock())?);
     let properties = MetaProperties::read(&path)?.ok_or_else(not_formatted)?;
     properties.check_owner(&path, options.node_id, &options.cluster_id)?;
-    refuse_anothers_log(&layout)?;
+    refuse_foreign_log(&layout)?;
 
     for dir in [layout.partition(), layout.raft()] {
         disk.create_dir(&dir)?;
@@ -197,9 +204,9 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
     check_reaches_applied(&layout, &sidecar, &raft_log)?;
     check_vote(&layout, &raft_log, options.peers.is_some())?;
     check_no_foreign_leader(&layout, &raft_log)?;
-    let kept =
+    let known_state =
         KnownLogState { end: Offset(sidecar.end_offset), epochs: &epochs, restarted_at: Offset(sidecar.restarted_at) };
-    let (log, cut) = SegmentWriter::open(disk, &layout.partition(), segment_bytes, kept)?;
+    let (log, cut) = SegmentWriter::open(disk, &layout.partition(), segment_bytes, known_state)?;
 
     let mut recovery = RecoveryReport::default();
     if let Some(torn) = raft_log.torn.take() {
@@ -257,7 +264,7 @@ fn check_topic_id(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
 
 /// Refuses a directory that has a Kafka log but no sidecar. This program did not write that log, so it must not change
 /// it.
-fn refuse_anothers_log(layout: &DirectoryLayout) -> Result<()> {
+fn refuse_foreign_log(layout: &DirectoryLayout) -> Result<()> {
     if Sidecar::read(&layout.raft())?.is_some() || !format::holds_a_log(layout)? {
         return Ok(());
     }
@@ -292,11 +299,13 @@ pub(crate) fn check_reaches_applied(
     raft_log: &OpenedRaftLog,
 ) -> Result<()> {
     let last = raft_log.last().map(|last| last.index);
-    let installed = sidecar.snapshot.as_ref().is_some_and(|StoredSnapshot { base }| {
+    let was_replaced_by_snapshot = sidecar.snapshot.as_ref().is_some_and(|StoredSnapshot { base }| {
         base.applied == sidecar.applied && base.position.end_offset == sidecar.restarted_at
     });
+    if was_replaced_by_snapshot {
+        return Ok(());
+    }
     match sidecar.applied {
-        Some(_) if installed => Ok(()),
         Some(applied) if last.is_none_or(|last| last < applied.index) => {
             let last = match last {
                 Some(last) => format!("it ends with entry {last}"),
@@ -316,13 +325,14 @@ pub(crate) fn check_reaches_applied(
 /// would have no members, and the election would never end. With peers it is not, because a node that is not a member
 /// yet may have voted for another.
 fn check_vote(layout: &DirectoryLayout, raft_log: &OpenedRaftLog, has_peers: bool) -> Result<()> {
-    let voted = raft_log.term();
+    let vote_term = raft_log.term();
     let (file, reason) = match raft_log.last().map(|last| last.leader_id.term) {
-        None if voted > 0 && !has_peers => {
-            (layout.raft(), format!("the vote is of term {voted}, and Raft's log has lost all of its entries"))
+        None if vote_term > 0 && !has_peers => {
+            (layout.raft(), format!("the vote is of term {vote_term}, and Raft's log has lost all of its entries"))
         }
-        Some(written) if written > voted => {
-            let reason = format!("Raft's log has an entry of term {written}, but the vote is lost or of term {voted}");
+        Some(entry_term) if entry_term > vote_term => {
+            let reason =
+                format!("Raft's log has an entry of term {entry_term}, but the vote is lost or of term {vote_term}");
             (raftlog::vote_path(&layout.raft()), reason)
         }
         _ => return Ok(()),
@@ -371,13 +381,14 @@ fn rebuild_images(
     cache: Option<&ImageCache>,
     recovery: &mut RecoveryReport,
 ) -> Result<SidecarImages> {
-    let offset_before_begin = sidecar.staged.as_ref().map(|staged| Offset(staged.before.position.end_offset));
+    let offset_before_begin = sidecar.transaction.as_ref().map(|open| Offset(open.before.position.end_offset));
     let latest = offset_before_begin.unwrap_or(log.end());
     let base = match load_cached(log, cache, latest, recovery) {
         Some(image) => image,
         None => load_newest_snapshot(layout, log, latest)?,
     };
     recovery.replayed_from = base.position().end_offset;
+
     let mut at_begin = base.clone();
     let end = replay(log.segments(), &layout.partition(), base, log.end(), |image| {
         if Some(image.position().end_offset) == offset_before_begin {
@@ -422,11 +433,13 @@ fn rebuild_if_damaged(
     let Err(damage) = SnapshotReader::open(&dir.join(id.file_name())).and_then(SnapshotReader::verify) else {
         return Ok(None);
     };
+
     // If there is no earlier image to replay from, return the snapshot's damage, because that is what the operator
     // needs to know.
     let from_the_start = || (log.start() == Offset::ZERO).then(MetadataImage::empty);
     let earlier = load_newest_snapshot(layout, log, id.end_offset.plus(-1)).ok().or_else(from_the_start);
     let Some(earlier) = earlier else { return Err(damage.into()) };
+
     let image = replay(log.segments(), &dir, earlier, id.end_offset, |_| {})?;
     if image.position() != id.position() {
         return Err(damage.into());
@@ -452,7 +465,7 @@ fn load_newest_snapshot(layout: &DirectoryLayout, log: &SegmentWriter, latest: O
 }
 
 /// A random number by which other controllers distinguish this process from an earlier one with the same id.
-fn incarnation() -> Result<u64> {
+fn draw_incarnation() -> Result<u64> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(unavailable)?;
     Ok(u64::from_be_bytes(bytes))
@@ -470,7 +483,7 @@ async fn set_up_peers(
         cluster_id: options.cluster_id.clone(),
         node_id: options.node_id,
         directory_id: Some(directory_id),
-        incarnation: incarnation()?,
+        incarnation: draw_incarnation()?,
         ended_logs: options.peers.iter().flat_map(|peers| &peers.ended_logs).copied().collect(),
     };
     let disk = disk.clone();
@@ -488,35 +501,35 @@ async fn start(
     options: KraftLogOptions,
     listener: Option<(TcpListener, TransportSecurity)>,
     recovered: RecoveredDirectory,
-) -> Result<(KraftLog, bool)> {
+) -> Result<StartedLog> {
     let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = recovered;
     let own = raft_id(options.node_id);
     let health = LogHealth::new();
     let segments = log.segments();
     let mut threads = LogThreads { cache: cache.clone(), ..LogThreads::default() };
     let timeouts = options.peers.as_ref().map(|peers| peers.timeouts).unwrap_or_default();
-    let decided_members = QuorumMembers::from(StoredMembership::from(sidecar.membership.clone()).membership());
-    let config = match raft_config(&options, &decided_members.voters) {
+    let applied_members = QuorumMembers::from(StoredMembership::from(sidecar.membership.clone()).membership());
+    let config = match raft_config(&options, &applied_members.voters) {
         Ok(config) => Arc::new(config),
-        Err(error) => return Err(threads.end(error).await),
+        Err(error) => return Err(threads.abandon_start(error).await),
     };
 
     let peer_setup = match listener {
         None => None,
         Some(listener) => match set_up_peers(&disk, &options, &layout, directory_id, listener).await {
             Ok(setup) => Some(setup),
-            Err(error) => return Err(threads.end(error).await),
+            Err(error) => return Err(threads.abandon_start(error).await),
         },
     };
 
     let (raft_log, thread) = match RaftLogStore::start(raft_log, health.clone(), Arc::clone(&lock)) {
         Ok(started) => started,
-        Err(error) => return Err(threads.end(unavailable(error)).await),
+        Err(error) => return Err(threads.abandon_start(unavailable(error)).await),
     };
     threads.raft_log = Some(thread);
 
     // The log's id is the one that was committed, not one that was only written here.
-    let committed_log_id = decided_members.log_id();
+    let committed_log_id = applied_members.log_id();
     let durable = watch::Sender::new(sidecar.applied.map(|applied| applied.index));
     let raft_log = raft_log.with_purge_limit(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
@@ -549,7 +562,7 @@ async fn start(
         Ok(started) => started,
         Err(error) => {
             drop(raft_log);
-            return Err(threads.end(error.into()).await);
+            return Err(threads.abandon_start(error.into()).await);
         }
     };
     threads.applying = Some(thread);
@@ -567,7 +580,7 @@ async fn start(
                 None => error,
             };
             drop(machine);
-            return Err(threads.end(error).await);
+            return Err(threads.abandon_start(error).await);
         }
     };
 
@@ -589,7 +602,7 @@ async fn start(
 
     let resigning = watch::Sender::new(None);
     let changes = MemberChanges::new(raft.clone());
-    let leading = LeadershipTracker {
+    let leadership_tracker = LeadershipTracker {
         raft: raft.clone(),
         own: options.node_id,
         health: health.clone(),
@@ -619,7 +632,7 @@ async fn start(
     let supervisor = TaskSupervisor { health: health.clone(), raft: raft.clone() };
     let watermark = WatermarkCommitter { raft: raft.clone(), view: view_receiver.clone(), known: watermark };
     let mut tasks = vec![
-        supervisor.attend("tracking the leader", leading.run()),
+        supervisor.attend("tracking the leader", leadership_tracker.run()),
         supervisor.attend("committing ZooKeeper's position", watermark.clone().run()),
         supervisor.attend("election backoff", back_off(raft.clone(), election_timeout)),
     ];
@@ -680,7 +693,7 @@ async fn start(
         shutdown_handles: Mutex::new(Some(shutdown_handles)),
         threads: None,
     };
-    Ok((log, is_only_voter))
+    Ok(StartedLog { log, is_only_voter })
 }
 
 /// The members of a new quorum: only this controller, unless the options have others.
@@ -789,14 +802,14 @@ pub(crate) struct LogThreads {
 
 impl LogThreads {
     /// Waits until all threads have ended. All handles to Raft's log and to the state machine must have been dropped or
-    /// closed. `last` is called just before the cache is closed, and may store an image in it.
-    pub(crate) async fn join(self, last: impl FnOnce(&ImageCache) + Send + 'static) {
+    /// closed. `before_cache_closes` is called just before the cache is closed, and may store an image in it.
+    pub(crate) async fn join(self, before_cache_closes: impl FnOnce(&ImageCache) + Send + 'static) {
         let join = tokio::task::spawn_blocking(move || {
             for thread in [self.applying, self.raft_log].into_iter().flatten() {
                 let _ = thread.join();
             }
             if let Some(cache) = self.cache {
-                last(&cache);
+                before_cache_closes(&cache);
                 cache.close();
             }
         });
@@ -804,7 +817,7 @@ impl LogThreads {
     }
 
     /// Waits until all threads have ended, and returns `error`, so that a failed start leaves the directory unlocked.
-    async fn end(self, error: Error) -> Error {
+    async fn abandon_start(self, error: Error) -> Error {
         self.join(|_| ()).await;
         error
     }

@@ -40,7 +40,7 @@ pub(crate) struct Sidecar {
     /// the old log and are removed.
     pub(crate) restarted_at: i64,
     /// The transaction that was open as of `applied`.
-    pub(crate) staged: Option<StagedTransaction>,
+    pub(crate) transaction: Option<PendingTransaction>,
     /// The newest snapshot.
     pub(crate) snapshot: Option<StoredSnapshot>,
     /// The offset (inclusive) from which the log was last kept for a store that lags behind. It is saved because after
@@ -52,7 +52,7 @@ pub(crate) struct Sidecar {
 
 /// An open transaction. Its records are only in Raft's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StagedTransaction {
+pub(crate) struct PendingTransaction {
     /// The entry that starts with the transaction's Begin.
     pub(crate) begin: StoredLogId,
     /// The number of its batches so far, including the Begin.
@@ -135,7 +135,7 @@ mod tests {
             end_offset: 41,
             epochs: vec![(1, 0), (2, 30)],
             restarted_at: 3,
-            staged: Some(StagedTransaction {
+            transaction: Some(PendingTransaction {
                 begin: StoredLogId { term: 2, index: 7 },
                 batches: 3,
                 before: base.clone(),
@@ -149,7 +149,7 @@ mod tests {
             1, 2, 9, // applied
             0, 0, 0, // no membership yet
             82, 2, 2, 0, 4, 60, 6, // end offset, epochs and restart, zig-zag
-            1, 2, 7, 3, 1, 2, 9, 0, 0, 0, 4, 80, 0, // staged
+            1, 2, 7, 3, 1, 2, 9, 0, 0, 0, 4, 80, 0, // transaction
             1, 1, 2, 9, 0, 0, 0, 4, 80, 0, // snapshot
             1, 76, // hold
             1, 10, 78, // watermark

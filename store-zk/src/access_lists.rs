@@ -45,7 +45,7 @@ const NOT_WRITTEN: [&str; 7] = [
 /// # Errors
 /// ZooKeeper can't be reached, or refuses a read.
 pub async fn read_all_lists(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<AccessLists> {
-    read_some(connector, client, true).await
+    read_lists(connector, client, ListScope::AllZnodes).await
 }
 
 /// Reads only the lists of the containers (for all topics, all configs and so on): a few dozen, however large the
@@ -54,19 +54,21 @@ pub async fn read_all_lists(connector: &dyn ZkConnector, client: &ZkClientConfig
 /// # Errors
 /// As [`read_all_lists`].
 pub async fn read_container_lists(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<AccessLists> {
-    read_some(connector, client, false).await
+    read_lists(connector, client, ListScope::Containers).await
 }
 
-/// Reads the lists of the containers and, if `includes_contents` is set, those of the znodes in them.
-async fn read_some(
-    connector: &dyn ZkConnector,
-    client: &ZkClientConfig,
-    includes_contents: bool,
-) -> Result<AccessLists> {
+/// The znodes whose access lists are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ListScope {
+    Containers,
+    AllZnodes,
+}
+
+async fn read_lists(connector: &dyn ZkConnector, client: &ZkClientConfig, scope: ListScope) -> Result<AccessLists> {
     let session = connector.connect().await.map_err(connect_error)?;
     let mut lists = AccessLists::default();
     let mut result = add_containers(&mut lists, &session, client).await;
-    if result.is_ok() && includes_contents {
+    if result.is_ok() && scope == ListScope::AllZnodes {
         result = add_contained(&mut lists, &session, client, PARTITIONS_READ_MAX).await;
     }
     if let Err(error) = session.close().await {
@@ -76,9 +78,9 @@ async fn read_some(
 }
 
 async fn add_containers(lists: &mut AccessLists, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
-    let known = client_identities(client);
+    let identities = client_identities(client);
     let containers = path::containers().map(|path| (path, ())).collect();
-    for_each_acl(session.as_ref(), containers, |path, (), acl| check_znode(lists, &path, &acl, &known)).await
+    for_each_acl(session.as_ref(), containers, |path, (), acl| check_znode(lists, &path, &acl, &identities)).await
 }
 
 /// Adds the lists of all znodes that are not containers.
@@ -89,7 +91,7 @@ async fn add_contained(
     partitions_max: usize,
 ) -> Result<()> {
     let reader = BulkReader::new(Arc::clone(session), Arc::<ReadCounters>::default());
-    let known = client_identities(client);
+    let identities = client_identities(client);
 
     let containers: BTreeSet<String> = path::containers().collect();
     let children = reader.children_of(containers.iter().cloned().collect()).await?;
@@ -110,12 +112,12 @@ async fn add_contained(
     let topic_paths =
         topic_paths.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
     let topic_paths = topic_paths.map(|path| (path, ())).collect();
-    for_each_acl(session.as_ref(), topic_paths, |path, (), acl| check_znode(lists, &path, &acl, &known)).await?;
+    for_each_acl(session.as_ref(), topic_paths, |path, (), acl| check_znode(lists, &path, &acl, &identities)).await?;
 
     for chunk in trees.chunks(TREES_AT_ONCE) {
         let found = reader.walk(chunk.to_vec(), |_| true).await?;
         let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
-        for_each_acl(session.as_ref(), written.collect(), |path, (), acl| check_znode(lists, &path, &acl, &known))
+        for_each_acl(session.as_ref(), written.collect(), |path, (), acl| check_znode(lists, &path, &acl, &identities))
             .await?;
     }
     Ok(())
@@ -124,16 +126,16 @@ async fn add_contained(
 /// Like [`read_all_lists`], but takes the lists from a backup instead of reading them from ZooKeeper.
 pub fn summarize_access_lists(backup: &ZkBackup, client: &ZkClientConfig) -> AccessLists {
     let mut lists = AccessLists::default();
-    let known = client_identities(client);
+    let identities = client_identities(client);
     for (path, znode) in &backup.znodes {
-        check_znode(&mut lists, path, &znode.acl, &known);
+        check_znode(&mut lists, path, &znode.acl, &identities);
     }
     lists
 }
 
-/// Records in `lists` whether the znode is locked against a client with the `known` identities, and whether it is
+/// Records in `lists` whether the znode is locked against a client with these `identities`, and whether it is
 /// restricted.
-fn check_znode(lists: &mut AccessLists, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
+fn check_znode(lists: &mut AccessLists, path: &str, acl: &ZkAcl, identities: &[(&str, &str)]) {
     if path == BROKER_IDS {
         let is_open = |entry: &ZkAclEntry| entry.scheme == "world" && entry.permissions.contains(ZkPermissions::CREATE);
         lists.anyone_may_register = acl.entries().iter().any(is_open);
@@ -142,17 +144,17 @@ fn check_znode(lists: &mut AccessLists, path: &str, acl: &ZkAcl, known: &[(&str,
         return;
     }
     let needed = find_needed_permissions(path);
-    if !is_permitted(acl, needed, known) {
-        let writers = list_holders(acl, needed).map(name).collect::<Vec<_>>().join(", ");
-        add_znode(lists.locked.entry(writers).or_insert_with(|| begin_group(path)), path);
+    if !is_permitted(acl, needed, identities) {
+        let writers = list_holders(acl, needed).map(describe_identity).collect::<Vec<_>>().join(", ");
+        add_znode(lists.locked.entry(writers).or_insert_with(|| empty_group(path)), path);
     }
     if is_secure_acl(acl) {
-        add_znode(lists.owned.get_or_insert_with(|| begin_group(path)), path);
+        add_znode(lists.owned.get_or_insert_with(|| empty_group(path)), path);
     }
 }
 
-/// A group that `path` is about to be added to.
-fn begin_group(path: &str) -> ZnodeGroup {
+/// An empty group that `path` is about to be added to.
+fn empty_group(path: &str) -> ZnodeGroup {
     ZnodeGroup { first: path.to_owned(), count: 0 }
 }
 
@@ -242,6 +244,7 @@ fn find_needed_permissions(path: &str) -> ZkPermissions {
     }
 }
 
+/// The entries that grant all of `permissions`.
 fn list_holders(acl: &ZkAcl, permissions: ZkPermissions) -> impl Iterator<Item = &ZkAclEntry> {
     acl.entries().iter().filter(move |entry| entry.permissions.contains(permissions))
 }
@@ -251,15 +254,15 @@ fn user(entry: &ZkAclEntry) -> &str {
     entry.id.split(':').next().unwrap_or_default()
 }
 
-fn name(entry: &ZkAclEntry) -> String {
+fn describe_identity(entry: &ZkAclEntry) -> String {
     format!("{}:{}", entry.scheme, user(entry))
 }
 
-/// Whether a client with these identities has these permissions, as far as this can be checked: certificates and addresses get the
-/// benefit of the doubt.
-fn is_permitted(acl: &ZkAcl, permissions: ZkPermissions, known: &[(&str, &str)]) -> bool {
+/// Whether a client with these identities has these permissions. An entry for a certificate or an address can't be
+/// checked here, so it is assumed to match.
+fn is_permitted(acl: &ZkAcl, permissions: ZkPermissions, identities: &[(&str, &str)]) -> bool {
     list_holders(acl, permissions).any(|entry| match entry.scheme.as_ref() {
-        scheme @ ("sasl" | "digest") => known.contains(&(scheme, user(entry))),
+        scheme @ ("sasl" | "digest") => identities.contains(&(scheme, user(entry))),
         _ => true,
     })
 }
@@ -317,7 +320,7 @@ mod tests {
         let all = |scheme, id| entry(ZkPermissions::ALL, scheme, id);
         let read = entry(ZkPermissions::READ, "world", "anyone");
         let kafka: &[(&str, &str)] = &[("sasl", "kafka")];
-        for (entries, known, writes, owned) in [
+        for (entries, identities, writes, owned) in [
             (vec![all("world", "anyone")], &[][..], true, false),
             (vec![all("sasl", "kafka"), read.clone()], kafka, true, true),
             (vec![all("sasl", "kafka"), read.clone()], &[], false, true),
@@ -330,9 +333,9 @@ mod tests {
         ] {
             let acl = ZkAcl::new(entries);
             assert_eq!(
-                (is_permitted(&acl, ZkPermissions::WRITE, known), is_secure_acl(&acl)),
+                (is_permitted(&acl, ZkPermissions::WRITE, identities), is_secure_acl(&acl)),
                 (writes, owned),
-                "{acl:?} {known:?}"
+                "{acl:?} {identities:?}"
             );
         }
     }

@@ -26,20 +26,21 @@ use znodes::znode::path;
 use crate::error::{connect_error, zk_error};
 
 /// How long to wait before retrying while `/brokers/ids` does not exist or ZooKeeper can't be reached.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Watches `/brokers/ids` over a session of its own.
 pub struct ZkBrokerIds {
     connector: Arc<dyn ZkConnector>,
     session: Option<Arc<dyn ZkSession>>,
     watch: Option<WatchFuture>,
-    last: Option<BTreeMap<NodeId, BrokerPresence>>,
+    /// The brokers that were last returned; `None` before the first read, and after an error.
+    last_reported: Option<BTreeMap<NodeId, BrokerPresence>>,
 }
 
 impl ZkBrokerIds {
     /// Creates a watch that has not read anything yet.
     pub fn new(connector: Arc<dyn ZkConnector>) -> Self {
-        Self { connector, session: None, watch: None, last: None }
+        Self { connector, session: None, watch: None, last_reported: None }
     }
 
     async fn ensure_session(&mut self) -> Result<Arc<dyn ZkSession>> {
@@ -102,9 +103,9 @@ async fn count_log_dir_failures(
         };
         match reporter.map(|id| brokers.get_mut(&id)) {
             Ok(Some(broker)) => {
-                let is_of_this_run =
+                let is_from_this_incarnation =
                     matches!(broker.incarnation, BrokerIncarnation::Znode { czxid } if czxid < reported_at);
-                if is_of_this_run {
+                if is_from_this_incarnation {
                     broker.log_dir_failures += 1;
                 }
             }
@@ -121,29 +122,30 @@ async fn read_registrations(
     session: &Arc<dyn ZkSession>,
     names: &[String],
 ) -> std::result::Result<(BTreeMap<NodeId, BrokerPresence>, Vec<WatchFuture>), ZkError> {
-    let named = names.iter().filter_map(|name| match name.parse() {
+    let id_paths = names.iter().filter_map(|name| match name.parse() {
         Ok(id) => Some((NodeId(id), path::broker(NodeId(id)))),
         Err(_) => {
             tracing::warn!(znode = name, "a child of /brokers/ids is not a broker id and is ignored");
             None
         }
     });
-    // All are issued before the first answer is awaited.
-    let reads: Vec<_> = named.map(|(id, path)| (id, session.watch_data(&path))).collect();
+    // All reads are issued before the first answer is awaited.
+    let reads: Vec<_> = id_paths.map(|(id, path)| (id, session.watch_data(&path))).collect();
+
     let mut brokers = BTreeMap::new();
     let mut watches = Vec::new();
     for (id, read) in reads {
         match read.await {
             Ok((node, watch)) if is_controller(&node.data) => watches.push(watch),
             Ok((node, watch)) => {
-                brokers.insert(id, presence(&node.data, node.stat.czxid));
+                brokers.insert(id, decode_presence(&node.data, node.stat.czxid));
                 watches.push(watch);
             }
             // A broker that left between the two reads no longer has data; the watch on the children reports that it
             // left.
             Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
             Err(ZkError::Definite { code, .. }) => {
-                brokers.insert(id, unreadable(0, code.to_string()));
+                brokers.insert(id, unreadable_presence(0, code.to_string()));
             }
             Err(error) => return Err(error),
         }
@@ -151,11 +153,11 @@ async fn read_registrations(
     Ok((brokers, watches))
 }
 
-fn unreadable(czxid: i64, reason: String) -> BrokerPresence {
+fn unreadable_presence(czxid: i64, reason: String) -> BrokerPresence {
     BrokerPresence { malformed: Some(reason), ..BrokerPresence::in_zookeeper(czxid) }
 }
 
-fn presence(data: &[u8], czxid: i64) -> BrokerPresence {
+fn decode_presence(data: &[u8], czxid: i64) -> BrokerPresence {
     match BrokerIdZnode::decode(data) {
         Ok(broker) => BrokerPresence {
             metadata_versions: broker.metadata_versions(),
@@ -164,7 +166,7 @@ fn presence(data: &[u8], czxid: i64) -> BrokerPresence {
             cluster_id: broker.cluster_id,
             ..BrokerPresence::in_zookeeper(czxid)
         },
-        Err(reason) => unreadable(czxid, reason.to_string()),
+        Err(reason) => unreadable_presence(czxid, reason.to_string()),
     }
 }
 
@@ -176,18 +178,18 @@ impl BrokerIds for ZkBrokerIds {
                 watch.await;
                 self.watch = None;
             }
-            let is_first_read = self.last.is_none();
+
             match self.read_and_watch().await {
-                Ok(brokers) if is_first_read || self.last.as_ref() != Some(&brokers) => {
-                    self.last = Some(brokers.clone());
+                Ok(brokers) if self.last_reported.as_ref() != Some(&brokers) => {
+                    self.last_reported = Some(brokers.clone());
                     return Ok(brokers);
                 }
                 Ok(_) => {}
                 Err(error) => {
                     // The caller saw the error, so it must also learn that the error is over, even if no broker came or
                     // went.
-                    self.last = None;
-                    tokio::time::sleep(PAUSE).await;
+                    self.last_reported = None;
+                    tokio::time::sleep(RETRY_PAUSE).await;
                     return Err(error);
                 }
             }

@@ -47,6 +47,7 @@ pub struct ZnodeRecheck {
     paths: Vec<String>,
     /// For each of `paths`, the zxid of its last write when the recheck began.
     last_writes: Vec<Option<i64>>,
+    /// The settings of the paths' entities, as the write chain last read them for the log.
     followed: Arc<FollowedSettings>,
 }
 
@@ -87,7 +88,7 @@ impl ZnodeRecheck {
             compare_one(&mut comparer, projector.settings(&entity), settings);
             read_for_log.insert(entity);
         }
-        let different_as_read = list_differing_paths(comparer);
+        let different_when_read = list_differing_paths(comparer);
 
         let mut outcomes = BTreeMap::new();
         for ((path, zxid_before), zxid_now) in self.paths.into_iter().zip(self.last_writes).zip(last_writes_now) {
@@ -96,7 +97,7 @@ impl ZnodeRecheck {
                 continue;
             };
             let was_read = ZnodeKind::of(&path).is_setting() && read_for_log.contains(&entity);
-            let was_equal = was_read && !different_as_read.contains(&path);
+            let was_equal = was_read && !different_when_read.contains(&path);
             let outcome = if was_equal || !different_now.contains(&path) {
                 RecheckOutcome::Equal
             } else if zxid_before == zxid_now {

@@ -54,6 +54,7 @@ pub struct ZkStore {
     /// A session for reading and claiming. A writer takes over the session of its claim, and a new one is opened here.
     session: Mutex<Option<Arc<dyn ZkSession>>>,
     pending_claim: Mutex<Option<PendingClaim>>,
+    /// The findings of the last completed load.
     imported: parking_lot::Mutex<Option<ImportResult>>,
     /// Whether the store was loaded since the last claim.
     loaded: Arc<AtomicBool>,
@@ -176,11 +177,11 @@ impl ZkStore {
     /// `Unavailable`, `Unauthorized`.
     #[doc(hidden)]
     pub async fn list_undeleted_topics(&self, image: &MetadataImage) -> Result<BTreeSet<String>> {
-        let topics =
-            read_deletions(&self.open_reader().await?).await?.into_iter().filter_map(|request| match request {
-                ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => Some(topic),
-                _ => None,
-            });
+        let requests = read_deletions(&self.open_reader().await?).await?;
+        let topics = requests.into_iter().filter_map(|request| match request {
+            ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => Some(topic),
+            _ => None,
+        });
         Ok(topics.filter(|topic| image.topics().id(topic).is_some()).collect())
     }
 
@@ -242,6 +243,7 @@ impl MetadataStore for ZkStore {
         // `read_position` syncs first, so that a lagging ZooKeeper server can't hide earlier writes from the load.
         let position = read_position(&session).await?;
         let reader = BulkReader::new(session, Arc::clone(&self.counters));
+
         let context =
             ImportContext { secret: self.options.secret.clone(), metadata_version: self.options.metadata_version };
         let mut importer = ZnodeImporter::new(context)
@@ -252,6 +254,7 @@ impl MetadataStore for ZkStore {
         if self.options.derives_topic_ids {
             importer = importer.with_topic_ids_of(&self.options.quorum.identity().cluster_id);
         }
+
         let imported = load(&reader, importer, sink).await?;
         self.loaded.store(true, Ordering::Relaxed);
         *self.imported.lock() = Some(imported);
@@ -272,6 +275,7 @@ impl MetadataStore for ZkStore {
         let held = claim(&session, &claimant, expected, (self.options.now)()).await?;
         claimant.settings = held.settings;
         self.loaded.store(false, Ordering::Relaxed);
+
         let leadership = StoreLeadership { kraft: *leadership, fence: StoreFence::ZooKeeper(held.zk) };
         let mut claimed = ClaimGrant::new(leadership, held.marker.position, held.next);
         claimed.batch_end = held.chain().and_then(|chain| chain.batch_end);
@@ -281,7 +285,7 @@ impl MetadataStore for ZkStore {
     }
 
     async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
-        let stale = || {
+        let stale_claim = || {
             Error::not_applied(
                 ErrorKind::Invalid,
                 "this claim is not the last one made on this store; claim again, then ask for the writer",
@@ -289,11 +293,10 @@ impl MetadataStore for ZkStore {
         };
         let pending = {
             let mut slot = self.pending_claim.lock().await;
-            let claimed_last =
-                slot.take_if(|pending| claimed.leadership.fence == StoreFence::ZooKeeper(pending.held.zk));
-            claimed_last.ok_or_else(stale)?
+            let matching = slot.take_if(|pending| claimed.leadership.fence == StoreFence::ZooKeeper(pending.held.zk));
+            matching.ok_or_else(stale_claim)?
         };
-        // The chain's requests must be the only ones on their connection.
+        // Give up the claim's session, because the chain's requests must be the only ones on its connection.
         self.session.lock().await.take_if(|session| Arc::ptr_eq(session, &pending.session));
 
         let mut held = pending.held;
@@ -301,7 +304,7 @@ impl MetadataStore for ZkStore {
             // The caller knows what changed since the marker was written, which the marker itself can't show.
             held.next = ClaimFollowUp::FullSync;
         }
-        let noticed = (held.settings == SettingsAuthority::InZooKeeper).then(Arc::<Notify>::default);
+        let settings_changed = (held.settings == SettingsAuthority::InZooKeeper).then(Arc::<Notify>::default);
         // The new writer compares everything again.
         self.held_back.lock().clear();
 
@@ -319,12 +322,12 @@ impl MetadataStore for ZkStore {
             overrules: held.chain().is_some_and(|chain| chain.sync == fencing::SyncState::Overruling),
             accepts_loss: self.options.accepts_loss,
             restore: Arc::clone(&self.restore),
-            settings_changed: noticed.clone(),
+            settings_changed: settings_changed.clone(),
             now: self.options.now,
         };
         let expected = pending.expected.without_overruling();
         let commands = start(Arc::clone(&self.connector), pending.session, pending.claimant, expected, held, options);
-        Ok(Box::new(ChainWriter::new(commands, BATCHES_IN_FLIGHT_MAX, noticed)))
+        Ok(Box::new(ChainWriter::new(commands, BATCHES_IN_FLIGHT_MAX, settings_changed)))
     }
 }
 

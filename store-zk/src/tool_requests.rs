@@ -49,9 +49,9 @@ impl ToolRequest {
 
 pub(crate) async fn read_admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
     let mut requests = read_deletions(reader).await?;
-    let single = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
-    let znodes = reader.nodes(single.iter().map(ToolRequest::path).collect()).await?;
-    for (request, znode) in single.into_iter().zip(znodes) {
+    let candidates = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
+    let znodes = reader.nodes(candidates.iter().map(ToolRequest::path).collect()).await?;
+    for (request, znode) in candidates.into_iter().zip(znodes) {
         if znode.is_some() {
             requests.push(request);
         }
@@ -73,7 +73,7 @@ pub(crate) fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage
         let Some(id) = image.topics().id(&topic.name) else { return false };
         // A missing id is accepted, because old tools drop it. A different id belongs to a deleted topic, which
         // dual-write is about to remove from ZooKeeper.
-        if topic.id.is_some_and(|written| written != id) {
+        if topic.id.is_some_and(|id_in_znode| id_in_znode != id) {
             return false;
         }
         let Some(last) = topic.replicas.keys().next_back() else { return false };

@@ -39,19 +39,18 @@ pub(crate) async fn compare(
 
     let written_by_kafka =
         if options.quorum.identity().is_apache_kafka() { Some(image.metadata_version_or_lowest()) } else { None };
-    let compared = CompareContext { written_by_kafka, ..CompareContext::from(&context) };
-    let mut comparer = ZnodeComparer::new(compared, differences_max);
+    let compare_context = CompareContext { written_by_kafka, ..CompareContext::from(&context) };
+    let mut comparer = ZnodeComparer::new(compare_context, differences_max);
     for kind in EntityKind::ALL.into_iter().filter(|kind| *kind != EntityKind::Containers) {
         let entities = list_entities(&reader, &projector, kind).await?;
         compare_entities(&mut comparer, &reader, image, &context, &import, &entities).await?;
     }
 
     // The rest: containers, and znodes that belong to no entity.
-    let rest = reader
-        .walk(ROOTS.iter().map(|root| (*root).to_owned()).collect(), |path| {
-            matches!(ProjectedEntity::from_path(path), None | Some(ProjectedEntity::Containers))
-        })
-        .await?;
+    let roots = ROOTS.iter().map(|root| (*root).to_owned()).collect();
+    let is_left_over =
+        |path: &str| matches!(ProjectedEntity::from_path(path), None | Some(ProjectedEntity::Containers));
+    let rest = reader.walk(roots, is_left_over).await?;
     let rest = rest.into_iter().filter(|(path, _)| path != path::PRODUCER_IDS).collect();
     compare_one(&mut comparer, projector.expected(&ProjectedEntity::Containers), rest);
 
@@ -59,8 +58,10 @@ pub(crate) async fn compare(
     if let Some(warning) = warning {
         tracing::warn!("{warning}");
     }
+
     if observed.is_marked_restored() {
-        // It counts even if no setting differs, so that the operator learns of it before the migration is finalized.
+        // A restore counts as a difference even if no setting differs, so that the operator learns of it before
+        // the migration is finalized.
         comparison.families.entry(ZnodeFamily::Migration.to_string()).or_default().divergent += 1;
         comparison.differences.truncate(differences_max.saturating_sub(1));
         comparison.differences.push(EntityDifference {
@@ -69,6 +70,7 @@ pub(crate) async fn compare(
             actual: Some("less: ZooKeeper went back in time".to_owned()),
         });
     }
+
     comparison.differences.sort_by(|one, other| one.entity.cmp(&other.entity));
     comparison.ignored_requests = read_admin_requests(&reader).await?.iter().map(ToolRequest::path).collect();
     Ok(comparison)
@@ -155,8 +157,8 @@ pub(crate) fn compare_one(
     mut found: BTreeMap<String, Znode>,
 ) {
     for node in &expected {
-        let candidate = found.remove(&*node.path);
-        comparer.compare_znode(&node.path, Some(node), candidate.as_ref());
+        let actual = found.remove(&*node.path);
+        comparer.compare_znode(&node.path, Some(node), actual.as_ref());
     }
     for (path, znode) in &found {
         comparer.compare_znode(path, None, Some(znode));

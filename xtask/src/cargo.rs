@@ -22,7 +22,7 @@ pub(crate) fn cargo() -> Command {
 }
 
 /// A call of a program that was built together with the tests, so that nothing is compiled twice.
-pub(crate) fn own_program(name: &str, arguments: &[&str]) -> Command {
+pub(crate) fn built_program(name: &str, arguments: &[&str]) -> Command {
     let mut command = command(target_folder().join("debug").join(name));
     command.args(arguments);
     command
@@ -30,12 +30,12 @@ pub(crate) fn own_program(name: &str, arguments: &[&str]) -> Command {
 
 /// Cargo's target folder: `CARGO_TARGET_DIR`, otherwise `target`.
 pub(crate) fn target_folder() -> PathBuf {
-    let set = std::env::var_os("CARGO_TARGET_DIR").filter(|folder| !folder.is_empty());
+    let configured = std::env::var_os("CARGO_TARGET_DIR").filter(|folder| !folder.is_empty());
     // A relative path is relative to the root, where cargo is started.
-    repository_root().join(set.unwrap_or_else(|| "target".into()))
+    repository_root().join(configured.unwrap_or_else(|| "target".into()))
 }
 
-/// What the package of a library has before the name of its folder.
+/// A library's package name is this prefix, followed by the name of its folder.
 pub(crate) const PACKAGE_PREFIX: &str = "zk2kraft-";
 
 /// The packages of the workspace and all of their dependencies, with all features, as printed by `cargo metadata`.
@@ -65,10 +65,14 @@ pub(crate) struct TestBinary {
 }
 
 /// Reads one line of what `cargo test --no-run --message-format=json` prints; `None` for everything but a test program.
-pub(crate) fn test_binary(line: &str) -> Option<TestBinary> {
+pub(crate) fn parse_test_binary(line: &str) -> Option<TestBinary> {
     let message: Value = serde_json::from_str(line).ok()?;
     let is_test = message["reason"] == "compiler-artifact" && message["profile"]["test"] == true;
-    let file = message["executable"].as_str().filter(|_| is_test)?;
+    if !is_test {
+        return None;
+    }
+
+    let file = message["executable"].as_str()?;
     let folder = Path::new(message["manifest_path"].as_str()?).parent()?;
     let kind = message["target"]["kind"][0].as_str()?;
     let name = if kind == "test" { message["target"]["name"].as_str()? } else { kind };
@@ -100,11 +104,11 @@ mod tests {
             folder: PathBuf::from("/repo/store-zk"),
         };
         let file = || "/repo/target/x".into();
-        assert_eq!(test_binary(&message(true, "test", file())), Some(binary("client_suite")));
-        assert_eq!(test_binary(&message(true, "lib", file())), Some(binary("lib")));
-        assert_eq!(test_binary(&message(false, "bin", file())), None);
-        assert_eq!(test_binary(&message(true, "lib", Value::Null)), None);
-        assert_eq!(test_binary(r#"{"reason":"build-finished","success":true}"#), None);
-        assert_eq!(test_binary("warning: no JSON"), None);
+        assert_eq!(parse_test_binary(&message(true, "test", file())), Some(binary("client_suite")));
+        assert_eq!(parse_test_binary(&message(true, "lib", file())), Some(binary("lib")));
+        assert_eq!(parse_test_binary(&message(false, "bin", file())), None);
+        assert_eq!(parse_test_binary(&message(true, "lib", Value::Null)), None);
+        assert_eq!(parse_test_binary(r#"{"reason":"build-finished","success":true}"#), None);
+        assert_eq!(parse_test_binary("warning: no JSON"), None);
     }
 }

@@ -32,14 +32,15 @@ pub(crate) fn run(args: &CodegenArgs) -> anyhow::Result<String> {
     let fresh = generate(&root)?;
     let path = root.join(GENERATED);
     let present = std::fs::read_to_string(&path).unwrap_or_default();
-    match (present == fresh, args.check) {
-        (true, _) => Ok(format!("{GENERATED} is up to date")),
-        (false, false) => {
-            std::fs::write(&path, fresh).with_context(|| format!("{GENERATED} can't be written"))?;
-            Ok(format!("{GENERATED} written"))
-        }
-        (false, true) => bail!("{GENERATED} is out of date with {TABLE}: run `cargo xtask codegen`"),
+    if present == fresh {
+        return Ok(format!("{GENERATED} is up to date"));
     }
+    if args.check {
+        bail!("{GENERATED} is out of date with {TABLE}: run `cargo xtask codegen`");
+    }
+
+    std::fs::write(&path, fresh).with_context(|| format!("{GENERATED} can't be written"))?;
+    Ok(format!("{GENERATED} written"))
 }
 
 /// The expected content of the generated file.

@@ -21,7 +21,7 @@ use crate::repository_root;
 const NAME: &str = "zk2kraft";
 
 /// Where the documents are installed. `zk2kraft --help` names this folder.
-const DOCUMENTS_AT: &str = "usr/share/doc/zk2kraft";
+const DOCUMENTS_FOLDER: &str = "usr/share/doc/zk2kraft";
 
 /// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
 /// docs/guides/kerberos.md".
@@ -37,8 +37,8 @@ const DOCUMENTS: [&str; 9] = [
     "zk2kraft/package",
 ];
 
-/// What the program prints about itself: its arguments, and the file.
-const PRINTED: [(&[&str], &str); 4] = [
+/// The files whose content the program prints itself: the arguments that make it do so, and the path of the file.
+const FILES_FROM_PROGRAM: [(&[&str], &str); 4] = [
     (&["tool", "manual"], MANUAL),
     (&["tool", "completions", "bash"], "usr/share/bash-completion/completions/zk2kraft"),
     (&["tool", "completions", "zsh"], "usr/share/zsh/vendor-completions/_zk2kraft"),
@@ -60,7 +60,7 @@ const ARCHITECTURES: [CpuArchitecture; 2] =
 
 impl CpuArchitecture {
     /// The architecture of this machine.
-    fn here() -> anyhow::Result<Self> {
+    fn of_host() -> anyhow::Result<Self> {
         let here = std::env::consts::ARCH;
         ARCHITECTURES.into_iter().find(|known| known.rust == here).with_context(|| format!("{here} is not supported"))
     }
@@ -72,8 +72,8 @@ impl CpuArchitecture {
 }
 
 pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
-    let here = CpuArchitecture::here()?;
-    let target = here.target();
+    let architecture = CpuArchitecture::of_host()?;
+    let target = architecture.target();
     let time = source_date()?;
     let program = build_shipped_program()?;
     // For example "zk2kraft 0.1.0 (1a2b3c4d)".
@@ -85,8 +85,9 @@ pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
         fs::remove_dir_all(&folder).context("the previous one can't be removed")?;
     }
     let third_parties = &list_third_parties(&target)?;
-    let release = ReleaseBuild { program: &program, version, architecture: here, time, third_parties };
+    let release = ReleaseBuild { program: &program, version, architecture, time, third_parties };
     let [archive, package, sbom] = release.pack(&folder)?;
+
     let size = fs::metadata(&program).context("the program is gone")?.len();
     Ok(TaskOutcome::default()
         .add_line(format!("in {}:", folder.display()))
@@ -102,14 +103,14 @@ pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
 /// # Errors
 /// This architecture is not supported, a compiler for musl is missing, or the build fails.
 pub(crate) fn build_shipped_program() -> anyhow::Result<PathBuf> {
-    let target = CpuArchitecture::here()?.target();
-    get_ready(&target)?;
+    let target = CpuArchitecture::of_host()?.target();
+    prepare_toolchain(&target)?;
     note(format_args!("building {NAME} for {target}"));
     build(&target)
 }
 
 /// Installs or checks what is needed to build a static program.
-fn get_ready(target: &str) -> anyhow::Result<()> {
+fn prepare_toolchain(target: &str) -> anyhow::Result<()> {
     let installed = run_for_output(command("rustc").args(["--print", "target-libdir", "--target", target]), "rustc")?;
     if !Path::new(installed.trim()).exists() {
         note(format_args!("adding Rust's libraries for {target}"));
@@ -144,6 +145,7 @@ fn build(target: &str) -> anyhow::Result<PathBuf> {
     // Messages of panics and of the log contain the paths of source files.
     let renamed = [format!("{}=/cargo", home.display()), format!("{}=/target", target_folder().display())];
     let flags = |flag: &str, separator: &str| renamed.each_ref().map(|paths| format!("{flag}={paths}")).join(separator);
+
     let mut build = cargo();
     build.args(["build", "--release", "--locked", "--package", NAME, "--target", target]);
     build.env("CARGO_ENCODED_RUSTFLAGS", flags("--remap-path-prefix", "\x1f"));
@@ -167,14 +169,16 @@ impl ReleaseBuild<'_> {
     fn pack(&self, folder: &Path) -> anyhow::Result<[String; 3]> {
         let image = folder.join("image");
         self.install(&image)?;
-        self.level(&image)?;
+        self.normalize_files(&image)?;
         // The rehearsal of `check` needs a temporary folder, whichever user runs the container.
         fs::create_dir(image.join("tmp"))?;
         fs::set_permissions(image.join("tmp"), fs::Permissions::from_mode(0o1777))?;
         copy(&repository_root().join("zk2kraft/package/Dockerfile"), &folder.join("Dockerfile"))?;
+
         let sbom = format!("{NAME}-{}-{}.cdx.json", self.version, self.architecture.target());
         fs::write(folder.join(&sbom), format_sbom(self.version, &hash_file(self.program)?, self.third_parties))?;
-        let names = [self.archive(folder)?, self.package(folder)?, sbom];
+
+        let names = [self.write_archive(folder)?, self.write_debian_package(folder)?, sbom];
         let sums = run_for_output(command("sha256sum").args(&names).current_dir(folder), "sha256sum")?;
         fs::write(folder.join("SHA256SUMS"), sums).context("the checksums can't be written")?;
         Ok(names)
@@ -183,8 +187,9 @@ impl ReleaseBuild<'_> {
     /// Puts the program and its documents below `root`.
     fn install(&self, root: &Path) -> anyhow::Result<()> {
         copy(self.program, &root.join("usr/bin").join(NAME))?;
-        // They come from the last commit, because an inventory that was edited in place may have passwords.
-        let documents = root.join(DOCUMENTS_AT);
+
+        // The documents come from the last commit, because an inventory that was edited in place may have passwords.
+        let documents = root.join(DOCUMENTS_FOLDER);
         let committed = root.join("documents.tar");
         fs::create_dir_all(&documents)?;
         run_to_success(
@@ -194,9 +199,10 @@ impl ReleaseBuild<'_> {
         run_to_success(command("tar").arg("-xf").arg(&committed).arg("-C").arg(&documents), "tar")?;
         fs::write(documents.join("THIRD-PARTY-NOTICES"), format_notices(self.third_parties))?;
         fs::remove_file(committed)?;
-        for (arguments, file) in PRINTED {
+
+        for (arguments, file) in FILES_FROM_PROGRAM {
             fs::write(
-                in_a_folder(&root.join(file))?,
+                create_parent_folder(&root.join(file))?,
                 run_for_output(command(self.program).args(arguments), "the program")?,
             )?;
         }
@@ -204,14 +210,14 @@ impl ReleaseBuild<'_> {
     }
 
     /// Gives all files and links below `root` the same time, and permissions that don't depend on the umask.
-    fn level(&self, root: &Path) -> anyhow::Result<()> {
+    fn normalize_files(&self, root: &Path) -> anyhow::Result<()> {
         run_to_success(command("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(root), "chmod")?;
         let time = format!("--date=@{}", self.time);
         run_to_success(command("find").arg(root).args(["-exec", "touch", "-h", &time, "{}", "+"]), "touch")
     }
 
     /// Packs `usr` of the image, to be unpacked into `/usr/local`, for example.
-    fn archive(&self, folder: &Path) -> anyhow::Result<String> {
+    fn write_archive(&self, folder: &Path) -> anyhow::Result<String> {
         let name = format!("{NAME}-{}-{}", self.version, self.architecture.target());
         let archive = format!("{name}.tar.gz");
         let mut tar = command("tar");
@@ -221,11 +227,13 @@ impl ReleaseBuild<'_> {
         Ok(archive)
     }
 
-    fn package(&self, folder: &Path) -> anyhow::Result<String> {
+    /// Builds the Debian package, and returns its file name.
+    fn write_debian_package(&self, folder: &Path) -> anyhow::Result<String> {
         let Self { version, architecture: CpuArchitecture { debian, .. }, time, .. } = self;
         let root = folder.join("deb");
         self.install(&root)?;
         copy(&repository_root().join("LICENSE"), &root.join("usr/share/doc/zk2kraft/copyright"))?;
+
         fs::create_dir_all(root.join("DEBIAN"))?;
         let control = fs::read_to_string(repository_root().join("zk2kraft/package/control"));
         let control = control.context("the package's description can't be read")?;
@@ -233,7 +241,8 @@ impl ReleaseBuild<'_> {
             root.join("DEBIAN/control"),
             control.replace("@VERSION@", version).replace("@ARCHITECTURE@", debian),
         )?;
-        self.level(&root)?;
+        self.normalize_files(&root)?;
+
         let name = format!("{NAME}_{version}_{debian}.deb");
         let mut dpkg = command("dpkg-deb");
         // Old releases of Debian can't unpack zstd, which is the default of Ubuntu.
@@ -251,13 +260,16 @@ fn hash_file(file: &Path) -> anyhow::Result<String> {
     Ok(hash.to_owned())
 }
 
-/// Creates the folder of a file.
-fn in_a_folder(file: &Path) -> std::io::Result<&Path> {
-    file.parent().map_or(Ok(()), fs::create_dir_all).map(|()| file)
+/// Creates the folder that will contain `file`, and returns `file`.
+fn create_parent_folder(file: &Path) -> std::io::Result<&Path> {
+    if let Some(folder) = file.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    Ok(file)
 }
 
 fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    fs::copy(from, in_a_folder(to)?).map(drop).with_context(|| format!("{} can't be copied", from.display()))
+    fs::copy(from, create_parent_folder(to)?).map(drop).with_context(|| format!("{} can't be copied", from.display()))
 }
 
 /// Runs a command that must succeed.
@@ -283,7 +295,7 @@ mod on_files {
         if command("dpkg-deb").arg("--version").output().is_err() || !repository_root().join(".git").exists() {
             return println!("case packages: not run, it needs dpkg-deb and a git clone");
         }
-        let architecture = CpuArchitecture::here().unwrap();
+        let architecture = CpuArchitecture::of_host().unwrap();
         let release = ReleaseBuild {
             program: Path::new("/bin/echo"),
             version: "1.2.3",

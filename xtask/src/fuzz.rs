@@ -59,7 +59,10 @@ impl FuzzReport {
     }
 
     fn row(&self) -> [String; 5] {
-        let edges = |count: Option<u64>| count.map_or_else(|| "-".to_owned(), |it| it.to_string());
+        let edges = |count: Option<u64>| match count {
+            Some(count) => count.to_string(),
+            None => "-".to_owned(),
+        };
         let finding = self.finding.clone().unwrap_or_else(|| "none".to_owned());
         [
             self.target.clone(),
@@ -76,6 +79,7 @@ pub(crate) async fn run(args: FuzzArgs) -> anyhow::Result<TaskOutcome> {
     for target in &args.targets {
         ensure!(known.contains(target), "there is no target {target}: choose from {}", known.join(", "));
     }
+
     let programs = build()?;
     let targets = if args.targets.is_empty() { &known } else { &args.targets };
     let runs = futures::stream::iter(targets).map(|target| run_target(&programs, target, &args));
@@ -83,14 +87,15 @@ pub(crate) async fn run(args: FuzzArgs) -> anyhow::Result<TaskOutcome> {
 
     let heading = ["target", "finding", "executions", "edges at the start", "at the end"].map(str::to_owned);
     let rows: Vec<_> = [heading].into_iter().chain(reports.iter().map(FuzzReport::row)).collect();
-    let outcome = columns(&rows, 2).into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line);
+    let outcome = TaskOutcome::from_lines(columns(&rows, 2));
     let outcome = outcome.field("seconds_each", args.seconds).field("targets", &reports);
-    Ok(match reports.iter().find_map(|it| Some((&it.target, it.finding.as_ref()?))) {
-        Some((target, file)) => {
-            outcome.failed(format!("an input has failed: `cargo run -p fuzz --bin {target} {file}` repeats it"))
+    for FuzzReport { target, finding, .. } in &reports {
+        if let Some(file) = finding {
+            let failure = format!("an input has failed: `cargo run -p fuzz --bin {target} {file}` repeats it");
+            return Ok(outcome.failed(failure));
         }
-        None => outcome,
-    })
+    }
+    Ok(outcome)
 }
 
 /// Runs every target, so that together they take about this long.
@@ -110,11 +115,13 @@ fn list_targets() -> anyhow::Result<Vec<String>> {
     Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
 }
 
-/// Returns the folder with the programs. A sanitizer would need a nightly compiler, and our code has no `unsafe` for it to check.
+/// Builds the fuzzers, and returns their folder. They have no sanitizer, because that needs a nightly compiler, and our
+/// code has no `unsafe` for it to check.
 fn build() -> anyhow::Result<PathBuf> {
     let folder = target_folder().join("fuzz");
     let host = command("rustc").args(["--print", "host-tuple"]).output().context("rustc can't be run")?;
     let host = String::from_utf8_lossy(&host.stdout).trim().to_owned();
+
     let mut build = cargo();
     build.args([
         "fuzz",
@@ -137,15 +144,21 @@ fn build() -> anyhow::Result<PathBuf> {
 
 async fn run_target(programs: &Path, target: &str, args: &FuzzArgs) -> anyhow::Result<FuzzReport> {
     note(format_args!("{target}: fuzzing for {} s", args.seconds));
-    let [corpus, artifacts] = ["corpus", "artifacts"].map(|kind| format!("fuzz/{kind}/{target}/"));
+    let corpus = format!("fuzz/corpus/{target}/");
+    let artifacts = format!("fuzz/artifacts/{target}/");
     fs::create_dir_all(repository_root().join(&artifacts))?;
+
     let program = programs.join(target);
-    let flags = [format!("-max_total_time={}", args.seconds), format!("-artifact_prefix={artifacts}")];
-    let (has_passed, log) = run_fuzzer(&program, &[&flags[0], &flags[1], "-print_final_stats=1", &corpus]).await?;
+    let time_flag = format!("-max_total_time={}", args.seconds);
+    let artifacts_flag = format!("-artifact_prefix={artifacts}");
+    let FuzzerRun { has_passed, log } =
+        run_fuzzer(&program, &[&time_flag, &artifacts_flag, "-print_final_stats=1", &corpus]).await?;
+
     let log_file = format!("{artifacts}last.log");
     fs::write(repository_root().join(&log_file), &log)?;
     let report = FuzzReport::parse(target, &log);
     ensure!(has_passed || report.finding.is_some(), "{target} has stopped without a finding: see {log_file}");
+
     if args.keep {
         keep_new_inputs(&program, target, &corpus)
             .await
@@ -154,12 +167,18 @@ async fn run_target(programs: &Path, target: &str, args: &FuzzArgs) -> anyhow::R
     Ok(report)
 }
 
-/// Returns whether the fuzzer has exited normally, and its log.
-async fn run_fuzzer(program: &Path, arguments: &[&str]) -> anyhow::Result<(bool, String)> {
+/// One finished run of a fuzzer.
+struct FuzzerRun {
+    /// Whether the fuzzer exited successfully.
+    has_passed: bool,
+    log: String,
+}
+
+async fn run_fuzzer(program: &Path, arguments: &[&str]) -> anyhow::Result<FuzzerRun> {
     let mut fuzzer = tokio::process::Command::from(command(program));
     let output = fuzzer.arg(TIMEOUT_FLAG).args(arguments).kill_on_drop(true).output().await;
     let output = output.with_context(|| format!("{} can't be run", program.display()))?;
-    Ok((output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned()))
+    Ok(FuzzerRun { has_passed: output.status.success(), log: String::from_utf8_lossy(&output.stderr).into_owned() })
 }
 
 /// Appends the fewest inputs that reach the edges which the seeds and the kept inputs don't reach.
@@ -170,12 +189,16 @@ async fn keep_new_inputs(program: &Path, target: &str, corpus: &str) -> anyhow::
         fs::remove_dir_all(&folder)?;
     }
     fs::create_dir(&folder)?;
+
     let is_known = |file: &fs::DirEntry| file.file_name().to_string_lossy().starts_with("start-");
     for file in fs::read_dir(repository_root().join(corpus))?.flatten().filter(is_known) {
         fs::copy(file.path(), folder.join(file.file_name()))?;
     }
-    let (has_passed, log) = run_fuzzer(program, &["-set_cover_merge=1", "-use_counters=0", &merged, corpus]).await?;
+
+    let FuzzerRun { has_passed, log } =
+        run_fuzzer(program, &["-set_cover_merge=1", "-use_counters=0", &merged, corpus]).await?;
     ensure!(has_passed, "libFuzzer says: {log}");
+
     let mut kept = fs::File::options().append(true).open(repository_root().join(format!("fuzz/kept/{target}.txt")))?;
     for file in fs::read_dir(&folder)?.flatten().filter(|file| !is_known(file)) {
         writeln!(kept, "{}", STANDARD.encode(fs::read(file.path())?))?;

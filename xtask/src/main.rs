@@ -2,7 +2,7 @@
 //! passes all others to the test bench.
 //!
 //! - `codegen` generates the record types of `metadata-core` from their table;
-//! - `suite` runs every test and accounts for each;
+//! - `suite` runs every test and reports the result of each;
 //! - `ci` runs every check;
 //! - `fuzz` runs the fuzzers;
 //! - `dist` builds the release files;
@@ -87,7 +87,7 @@ impl XtaskVerb {
             Self::Explore(args) => explore::run(args).await,
             Self::Fuzz(args) => fuzz::run(args).await,
             Self::Fix => fix::run(),
-            Self::Codegen(args) => codegen::run(&args).map(|said| TaskOutcome::default().add_line(said)),
+            Self::Codegen(args) => codegen::run(&args).map(|message| TaskOutcome::default().add_line(message)),
             Self::Dist => dist::run(),
         }
     }
@@ -99,11 +99,11 @@ async fn main() -> ExitCode {
     let XtaskCli { verb, json } = XtaskCli::parse();
     let name = verb.name();
     // Dropping the future also ends the processes that it started.
-    let ended = tokio::select! {
-        ended = verb.run() => ended,
+    let result = tokio::select! {
+        result = verb.run() => result,
         () = wait_for_signal() => Err(anyhow::anyhow!("interrupted")),
     };
-    finish(name, started, ended, json)
+    finish(name, started, result, json)
 }
 
 /// The root of the repository.

@@ -20,6 +20,11 @@ pub(crate) struct TaskOutcome {
 }
 
 impl TaskOutcome {
+    /// A successful result with these lines of text.
+    pub(crate) fn from_lines(lines: Vec<String>) -> Self {
+        Self { lines, ..Self::default() }
+    }
+
     /// Adds a line of text.
     pub(crate) fn add_line(mut self, line: impl Into<String>) -> Self {
         self.lines.push(line.into());
@@ -56,12 +61,13 @@ pub(crate) async fn wait_for_signal() {
 }
 
 /// Prints the result of `verb`, and returns the exit code of the process.
-pub(crate) fn finish(verb: &str, started: Instant, ended: anyhow::Result<TaskOutcome>, as_json: bool) -> ExitCode {
-    let outcome = ended.unwrap_or_else(|error| {
+pub(crate) fn finish(verb: &str, started: Instant, result: anyhow::Result<TaskOutcome>, as_json: bool) -> ExitCode {
+    let outcome = result.unwrap_or_else(|error| {
         let reasons: Vec<String> = error.chain().skip(1).map(ToString::to_string).collect();
-        let outcome = TaskOutcome::default().field("reasons", &reasons);
-        reasons.iter().fold(outcome, |outcome, why| outcome.add_line(format!("  why: {why}"))).failed(error.to_string())
+        let lines = reasons.iter().map(|why| format!("  why: {why}")).collect();
+        TaskOutcome::from_lines(lines).field("reasons", &reasons).failed(error.to_string())
     });
+
     let TaskOutcome { lines, mut fields, failure } = outcome;
     if let Some(what) = &failure {
         note(format_args!("error: {what}"));
@@ -71,6 +77,7 @@ pub(crate) fn finish(verb: &str, started: Instant, ended: anyhow::Result<TaskOut
             fields.entry(list).or_insert_with(|| json!([]));
         }
     }
+
     let mut text = lines.join("\n");
     if as_json {
         note(&text);
@@ -79,6 +86,7 @@ pub(crate) fn finish(verb: &str, started: Instant, ended: anyhow::Result<TaskOut
         fields.insert("seconds".to_owned(), started.elapsed().as_secs_f64().into());
         text = Value::Object(fields).to_string();
     }
+
     // Ignore errors, because stdout may be closed.
     drop(writeln!(io::stdout(), "{text}"));
     if failure.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -1,4 +1,4 @@
-//! Tests that keep compressed code out of the product, where clippy has no lint for it.
+//! Tests that keep compressed code out of the product and out of xtask, where clippy has no lint for it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,17 @@ use syn::{Expr, ExprAssign, ExprClosure, ExprLet, ExprMethodCall, ItemMod, Local
 
 use crate::repository_root;
 
-const PRODUCT: [&str; 8] =
-    ["broker-registry", "fencing", "libs", "metadata-core", "migration", "store-kraft", "store-zk", "zk2kraft"];
+const CHECKED_FOLDERS: [&str; 9] = [
+    "broker-registry",
+    "fencing",
+    "libs",
+    "metadata-core",
+    "migration",
+    "store-kraft",
+    "store-zk",
+    "xtask",
+    "zk2kraft",
+];
 
 const SHARED_LET: &str = "give each value a `let`, an assignment or a condition of its own";
 const FILTER_AS_CONDITION: &str = "write an `if`";
@@ -94,7 +103,7 @@ fn find_habits(source: &str) -> Vec<(usize, &'static str)> {
 }
 
 /// The Rust files at or below `path`, without tests, examples and generated code.
-fn list_product_files(path: &Path) -> Vec<PathBuf> {
+fn list_checked_files(path: &Path) -> Vec<PathBuf> {
     let name = path.file_stem().unwrap().to_string_lossy();
     if name.ends_with("tests") || ["examples", "generated", "testkit"].contains(&&*name) {
         return Vec::new();
@@ -102,7 +111,7 @@ fn list_product_files(path: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     if path.is_dir() {
         for entry in fs::read_dir(path).unwrap() {
-            files.extend(list_product_files(&entry.unwrap().path()));
+            files.extend(list_checked_files(&entry.unwrap().path()));
         }
     } else if path.extension().is_some_and(|extension| extension == "rs") {
         files.push(path.to_owned());
@@ -132,8 +141,8 @@ fn each_habit_is_found_and_its_plain_relative_is_not() {
 #[test]
 fn the_product_has_no_compressed_code() {
     let mut places = Vec::new();
-    for folder in PRODUCT {
-        for file in list_product_files(&repository_root().join(folder)) {
+    for folder in CHECKED_FOLDERS {
+        for file in list_checked_files(&repository_root().join(folder)) {
             for (line, advice) in find_habits(&fs::read_to_string(&file).unwrap()) {
                 places.push(format!("{}:{line}: {advice}", file.display()));
             }

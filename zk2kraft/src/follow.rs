@@ -54,16 +54,17 @@ pub async fn follow(
     let mut narrator = StatusNarrator::new(topics, shell);
     let mut end = pin!(controller.wait_for_end());
     let mut ticks = interval(POLL_INTERVAL);
-    let mut closed = false;
+    let mut is_channel_closed = false;
     loop {
         tokio::select! {
             biased;
             () = interrupt.wait_until_requested() => return Ok(FollowEnd::Interrupted),
             end = &mut end => return end.map(FollowEnd::Ended),
             // If the channel closes, the branch for `end` reports why.
-            changed = status.changed(), if !closed => closed = changed.is_err(),
+            changed = status.changed(), if !is_channel_closed => is_channel_closed = changed.is_err(),
             _ = ticks.tick() => narrator.show_walk_progress(controller.znodes_read(), || controller.znodes_expected()),
         }
+
         let current = status.borrow_and_update();
         for line in narrator.narrate(&current) {
             shell.note(line);
@@ -85,8 +86,8 @@ struct StatusNarrator<'a> {
     state: Option<DriverState>,
     reason: Option<WaitReasons>,
     unserved: Vec<NodeId>,
-    copying: Option<CountingBar>,
-    walking: Option<CountingBar>,
+    copy_bar: Option<CountingBar>,
+    walk_bar: Option<CountingBar>,
     /// Znodes read before the present state.
     read_before: Option<u64>,
 }
@@ -117,8 +118,8 @@ impl<'a> StatusNarrator<'a> {
             state: None,
             reason: None,
             unserved: Vec::new(),
-            copying: None,
-            walking: None,
+            copy_bar: None,
+            walk_bar: None,
             read_before: None,
         }
     }
@@ -136,9 +137,10 @@ impl<'a> StatusNarrator<'a> {
             self.reason.clone_from(&status.reason);
             lines.extend(status.reason.iter().flat_map(|reason| labelled_lines("waiting: ", &reason.to_string())));
         }
-        let new: Vec<_> = status.unserved.iter().filter(|id| !self.unserved.contains(id)).collect();
-        if !new.is_empty() {
-            let ids: Vec<_> = new.iter().map(ToString::to_string).collect();
+
+        let newly_unserved: Vec<_> = status.unserved.iter().filter(|id| !self.unserved.contains(id)).collect();
+        if !newly_unserved.is_empty() {
+            let ids: Vec<_> = newly_unserved.iter().map(ToString::to_string).collect();
             lines.push(format!("no controller serves the brokers {} any longer", ids.join(", ")));
         }
         self.unserved.clone_from(&status.unserved);
@@ -147,8 +149,8 @@ impl<'a> StatusNarrator<'a> {
 
     fn enter(&mut self, state: DriverState) {
         self.state = Some(state);
-        self.copying = None;
-        self.walking = None;
+        self.copy_bar = None;
+        self.walk_bar = None;
         self.read_before = None;
     }
 
@@ -157,7 +159,7 @@ impl<'a> StatusNarrator<'a> {
         let topics = status.copy.by_type.get(name).copied().unwrap_or_default();
         let total = self.topics;
         let shell = self.shell;
-        self.copying
+        self.copy_bar
             .get_or_insert_with(|| CountingBar::new(shell.progress("copy", "topics", total)))
             .advance_to(topics);
     }
@@ -173,7 +175,7 @@ impl<'a> StatusNarrator<'a> {
             // Show no progress in the other states, because one that waits for something reads ZooKeeper again and
             // again.
             _ => {
-                self.walking = None;
+                self.walk_bar = None;
                 self.read_before = None;
                 return;
             }
@@ -181,8 +183,9 @@ impl<'a> StatusNarrator<'a> {
         let read = znodes_read.saturating_sub(*self.read_before.get_or_insert(znodes_read));
         if read > 0 {
             let shell = self.shell;
-            let walking = self.walking.get_or_insert_with(|| CountingBar::new(shell.progress(label, "znodes", total)));
-            walking.advance_to(read);
+            let walk_bar =
+                self.walk_bar.get_or_insert_with(|| CountingBar::new(shell.progress(label, "znodes", total)));
+            walk_bar.advance_to(read);
         }
     }
 }
@@ -225,7 +228,7 @@ mod tests {
                 narrator.enter(state);
             }
             narrator.show_walk_progress(read, || 1_000);
-            assert_eq!(narrator.walking.as_ref().map(|walking| walking.done), shown, "{state} {read}");
+            assert_eq!(narrator.walk_bar.as_ref().map(|walk_bar| walk_bar.done), shown, "{state} {read}");
         }
         narrator.enter(DriverState::WaitForBrokers);
         for (reason, read, shown) in [
@@ -238,7 +241,7 @@ mod tests {
         ] {
             narrator.reason = reason.map(|reason| reason.to_owned().into());
             narrator.show_walk_progress(read, || 1_000);
-            assert_eq!(narrator.walking.as_ref().map(|walking| walking.done), shown, "{reason:?} {read}");
+            assert_eq!(narrator.walk_bar.as_ref().map(|walk_bar| walk_bar.done), shown, "{reason:?} {read}");
         }
     }
 }

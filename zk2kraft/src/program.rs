@@ -29,10 +29,15 @@ pub(crate) const VERB_GROUPS: [&str; 2] = ["tool", "controller"];
 
 /// Every verb that does something, with the words that name it, for example `tool backup`.
 pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command)> {
-    program.get_subcommands().flat_map(|verb| match VERB_GROUPS.contains(&verb.get_name()) {
-        true => verb.get_subcommands().map(|inner| (vec![verb.get_name(), inner.get_name()], inner)).collect(),
-        false => vec![(vec![verb.get_name()], verb)],
-    })
+    let mut verbs = Vec::new();
+    for verb in program.get_subcommands() {
+        if VERB_GROUPS.contains(&verb.get_name()) {
+            verbs.extend(verb.get_subcommands().map(|inner| (vec![verb.get_name(), inner.get_name()], inner)));
+        } else {
+            verbs.push((vec![verb.get_name()], verb));
+        }
+    }
+    verbs.into_iter()
 }
 
 /// The flags that every verb has.
@@ -69,11 +74,12 @@ pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
 /// The main function of the program `name`: runs the verb on the command line.
 pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
     let command = command_line::<V>(name);
-    let parsed = command.clone().try_get_matches().and_then(|matches| read::<V>(&matches));
+    let parsed = command.clone().try_get_matches().and_then(|matches| read_matches::<V>(&matches));
     let (verb, verb_name, flags) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => return report_parse_error(&error, &command).into(),
     };
+
     start_logging(flags.verbose, flags.log_format);
     let shell = Shell::new(&verb_name, flags.json);
     let result = verb.run(&shell);
@@ -81,7 +87,7 @@ pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
 }
 
 /// Returns the verb, its name without its group, and the global flags.
-fn read<V: VerbSet>(matches: &ArgMatches) -> Result<(V, String, GlobalFlags), clap::Error> {
+fn read_matches<V: VerbSet>(matches: &ArgMatches) -> Result<(V, String, GlobalFlags), clap::Error> {
     let parent = match matches.subcommand() {
         Some((name, group)) if VERB_GROUPS.contains(&name) => group,
         _ => matches,
@@ -98,12 +104,13 @@ fn report_parse_error(error: &clap::Error, command: &Command) -> ExitStatus {
         return ExitStatus::Done;
     }
     if std::env::args_os().any(|argument| argument == "--json") {
-        let words = error.to_string();
-        let first = words.lines().next().unwrap_or_default();
-        let failure = Failure::usage(first.strip_prefix("error: ").unwrap_or(first));
+        let message = error.to_string();
+        let first_line = message.lines().next().unwrap_or_default();
+        let what = first_line.strip_prefix("error: ").unwrap_or(first_line);
+        let failure = Failure::usage(what).next("run the verb with --help");
+
         // Only a known verb is repeated, because any other word may be a misplaced secret.
         let typed = std::env::args_os().filter_map(|argument| argument.into_string().ok());
-        let failure = failure.next("run the verb with --help");
         Shell::new(find_verb_in_arguments(command, typed), true).print_object(false, failure.to_object());
     }
     ExitStatus::Usage

@@ -15,16 +15,18 @@ use crate::view::ClusterView;
 pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut RegistrationPlan) {
     let registered = view.registered(id).map(AsRef::as_ref);
     let decided = match view.sessions.live(id) {
-        Some(session) => with_session(id, session, registered, view, planned),
-        None => without_session(id, registered, view),
+        Some(session) => decide_with_session(id, session, registered, view, planned),
+        None => decide_without_session(id, registered, view),
     };
     planned.changes.extend(decided.map(|(change, reason)| PlannedChange { id, change, reason }));
+
     if let Some(presence) = view.present(id) {
         let reasons = find_registration_obstacles(id, presence, view).into_iter();
         planned.kept_out.extend(reasons.map(|reason| UnreadyBroker { id, reason }));
     }
 }
 
+/// The change to write for one broker, and its reason; `None` if nothing changes.
 type RegistrationDecision = Option<(RegistrationChange, ChangeReason)>;
 
 /// Whether two live brokers have the same id, this KRaft one and one in ZooKeeper mode.
@@ -32,6 +34,7 @@ fn is_duplicate(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<
     !registered.is_migrating_zk_broker && view.present(id).is_some()
 }
 
+/// Fences the broker, unless it is fenced already.
 fn fence(registered: &BrokerRegistration, reason: ChangeReason) -> RegistrationDecision {
     if registered.fenced {
         return None;
@@ -39,7 +42,7 @@ fn fence(registered: &BrokerRegistration, reason: ChangeReason) -> RegistrationD
     Some((RegistrationChange::Fence(registered.epoch), reason))
 }
 
-fn without_session(
+fn decide_without_session(
     id: NodeId,
     registered: Option<&BrokerRegistration>,
     view: &ClusterView<'_>,
@@ -52,7 +55,7 @@ fn without_session(
     if view.sessions.has_expired(id) { fence(registered, ChangeReason::Expired) } else { None }
 }
 
-fn with_session(
+fn decide_with_session(
     id: NodeId,
     session: &BrokerSession,
     registered: Option<&BrokerRegistration>,
@@ -68,6 +71,7 @@ fn with_session(
             // The request may have been valid when it was sent, and no longer be.
             return match check_registration(request, view) {
                 Ok(()) => {
+                    // The epoch is a placeholder, because the real one is the offset at which the record is written.
                     let registration = request.to_registration(BrokerEpoch(-1), true);
                     Some((register(registration, RegistrationEpoch::Next), ChangeReason::RegistrationRequested))
                 }
@@ -95,14 +99,17 @@ fn with_session(
         return Some((register(wanted, RegistrationEpoch::Known(registered.epoch)), ChangeReason::Changed));
     }
 
-    let decided = decide_from_heartbeat(session, registered, view.metadata_version());
-    decided.filter(|(_, reason)| *reason != ChangeReason::CaughtUp || !lacks_zookeeper(id, registered, view))
+    let (change, reason) = decide_from_heartbeat(session, registered, view.metadata_version())?;
+    if reason == ChangeReason::CaughtUp && has_lost_zookeeper_session(id, registered, view) {
+        return None;
+    }
+    Some((change, reason))
 }
 
 /// Whether a broker in ZooKeeper mode is known to have lost its ZooKeeper session, for example after a long pause. Such
 /// a broker stays fenced, because it reads ZooKeeper while it handles LeaderAndIsr. If that read fails, it follows no
 /// leader until the next election.
-fn lacks_zookeeper(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
+fn has_lost_zookeeper_session(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
     registered.is_migrating_zk_broker && view.watched.is_some_and(|brokers| !brokers.contains_key(&id))
 }
 

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::facts::BrokerRecordFacts;
 use crate::incarnation::watched_incarnation;
-use crate::obstacles::{endpoints, find_registration_obstacles};
+use crate::obstacles::{convert_listeners, find_registration_obstacles};
 use crate::reasons::UnreadyBroker;
 use crate::view::ClusterView;
 
@@ -34,8 +34,7 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
 
     let reasons = find_registration_obstacles(id, presence, view);
     if !reasons.is_empty() {
-        // An entry that can't be parsed may be unchanged, which is not a reason to take a working broker's leaders
-        // away.
+        // A broker whose znode can't be parsed may still be working, so don't take its partitions away by fencing it.
         if presence.malformed.is_none() {
             planned.changes.extend(fence(ChangeReason::Unfit));
         }
@@ -43,12 +42,12 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
         return;
     }
 
-    let Some(wanted) = registration(id, presence, view) else { return };
+    let Some(wanted) = registration_from_znode(id, presence, view) else { return };
     let znode_epoch = RegistrationEpoch::Known(wanted.epoch);
     let changed = match registered {
-        None => Some((register(wanted, znode_epoch), ChangeReason::Appeared)),
+        None => Some((register_and_unfence(wanted, znode_epoch), ChangeReason::Appeared)),
         Some(previous) if previous.incarnation_id != wanted.incarnation_id => {
-            Some((register(wanted, znode_epoch), ChangeReason::Restarted))
+            Some((register_and_unfence(wanted, znode_epoch), ChangeReason::Restarted))
         }
         Some(previous) if !has_same_content(previous, &wanted) => {
             let wanted = BrokerRegistration {
@@ -56,7 +55,7 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
                 in_controlled_shutdown: previous.in_controlled_shutdown,
                 ..wanted
             };
-            Some((register(wanted, RegistrationEpoch::Known(previous.epoch)), ChangeReason::Changed))
+            Some((register_and_unfence(wanted, RegistrationEpoch::Known(previous.epoch)), ChangeReason::Changed))
         }
         Some(previous) if previous.fenced => {
             Some((RegistrationChange::Unfence(previous.epoch), ChangeReason::Returned))
@@ -66,14 +65,19 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
     planned.changes.extend(changed.map(|(change, reason)| PlannedChange { id, change, reason }));
 }
 
-/// A broker in ZooKeeper mode sends no heartbeats that could unfence it: its znode takes their place.
-fn register(registration: BrokerRegistration, epoch: RegistrationEpoch) -> RegistrationChange {
+/// Registers the broker and unfences it at once, because it sends no heartbeats. Its znode shows that it is alive.
+fn register_and_unfence(registration: BrokerRegistration, epoch: RegistrationEpoch) -> RegistrationChange {
     let unfence = registration.fenced;
     RegistrationChange::Register { registration, epoch, unfence }
 }
 
-/// The registration that the znode stands for; `None` if it did not come from a znode, or can't be registered.
-fn registration(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -> Option<BrokerRegistration> {
+/// The registration that corresponds to the broker's znode; `None` if `presence` is not from a znode, or has a listener
+/// that a registration can't hold.
+fn registration_from_znode(
+    id: NodeId,
+    presence: &BrokerPresence,
+    view: &ClusterView<'_>,
+) -> Option<BrokerRegistration> {
     let BrokerIncarnation::Znode { czxid } = presence.incarnation else { return None };
     let metadata_versions = BrokerRecordFacts::gather(id, view).metadata_versions;
     let features = metadata_versions.map(|known| {
@@ -83,7 +87,7 @@ fn registration(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -
     Some(BrokerRegistration {
         epoch: BrokerEpoch(czxid),
         incarnation_id: watched_incarnation(czxid),
-        endpoints: endpoints(presence).ok()?.into_iter().collect(),
+        endpoints: convert_listeners(presence).ok()?.into_iter().collect(),
         features: features.into_iter().collect::<BTreeMap<_, _>>(),
         rack: presence.rack.clone(),
         fenced: true,

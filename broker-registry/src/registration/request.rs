@@ -32,7 +32,7 @@ pub struct RegistrationRequest {
 impl RegistrationRequest {
     /// Rebuilds the request that led to a registration. The log does not have the broker's cluster id, but a registered
     /// broker has passed that check, so it must be `cluster_id`.
-    pub(crate) fn of_registered(id: NodeId, registration: &BrokerRegistration, cluster_id: &str) -> Self {
+    pub(crate) fn from_registration(id: NodeId, registration: &BrokerRegistration, cluster_id: &str) -> Self {
         Self {
             id,
             incarnation_id: registration.incarnation_id,
@@ -54,7 +54,7 @@ impl RegistrationRequest {
         }
     }
 
-    /// The registration that this request leads to. Its epoch is set once its offset is known.
+    /// The registration that this request leads to, with the given epoch.
     pub fn to_registration(&self, epoch: BrokerEpoch, fenced: bool) -> BrokerRegistration {
         let mut directories = self.log_dirs.clone();
         directories.sort();

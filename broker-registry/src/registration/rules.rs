@@ -80,7 +80,8 @@ fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> Registra
         }
         return Ok(());
     }
-    if !view.takes_part(state) {
+
+    if !view.takes_part_in_migration(state) {
         return Err(RegistrationRefusal::MigrationDisabled);
     }
     if !version.supports_zk_migration_state() {
@@ -141,6 +142,7 @@ fn check_features(request: &RegistrationRequest, view: &ClusterView<'_>) -> Regi
         let is_migrating_zk_broker = request.is_migrating_zk_broker;
         return Err(RegistrationRefusal::OtherMetadataVersion { supported, expected, is_migrating_zk_broker });
     }
+
     for (feature, level) in view.image.features().finalized() {
         let supported = request.features.get(&**feature).copied();
         if !supported.is_some_and(|range| (range.min..=range.max).contains(level)) {

@@ -122,6 +122,7 @@ pub(crate) fn read_tags(
             return Err(refuse(DecodeReason::TagOrder { found: tag, previous }));
         }
         previous = Some(tag);
+
         let declared = reader.uvarint().map_err(in_tags)? as usize;
         let mut field = reader.split_off(declared).map_err(in_tags)?;
         if tag >= known_end {

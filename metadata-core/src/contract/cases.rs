@@ -7,12 +7,11 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-use super::BrokenPromise;
 use super::workload::at_latest_version;
-use super::{ChangeWorkload, DeletableFamily, KraftOnly, StoreHarness, StoreMutant};
+use super::{BrokenPromise, ChangeWorkload, DeletableFamily, KraftOnly, StoreHarness, StoreMutant, failed_step};
 use crate::error::{Error, ErrorKind, Result, WriteOutcome};
 use crate::id::{NodeId, Offset, Position, ProducerId, TimestampMs, TopicId};
-use crate::image::{AccessControlEntry, MetadataDelta, MetadataImage};
+use crate::image::{AccessControlEntry, MetadataDelta, MetadataImage, ScramCredential};
 use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, LogExtent, StoreFence};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{
@@ -32,7 +31,7 @@ pub enum CaseOutcome {
     Skipped(&'static str),
 }
 
-type CaseResult = std::result::Result<CaseOutcome, BrokenPromise>;
+type CaseResult = Result<CaseOutcome, BrokenPromise>;
 type CaseFunction = for<'a> fn(&'a mut dyn StoreHarness) -> Pin<Box<dyn Future<Output = CaseResult> + Send + 'a>>;
 
 /// One promise of the trait's docs, as a program that checks it.
@@ -125,22 +124,18 @@ macro_rules! ensure {
     };
 }
 
-/// A store that was claimed and can be written to.
-struct OpenStore {
+/// What most cases begin with: a claimed store, its writer, and the image that the store is expected to hold.
+struct StoreFixture {
     store: Arc<dyn MetadataStore>,
     leadership: KraftLeadership,
     claimed: ClaimGrant,
     writer: Box<dyn StoreWriter>,
+    /// The image after the last batch that was submitted.
     image: MetadataImage,
 }
 
-/// Turns the error of the step `what` into a broken promise, for `map_err`.
-fn text(what: &'static str) -> impl Fn(Error) -> BrokenPromise {
-    move |error| BrokenPromise(format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome()))
-}
-
 /// A log that contains the store's position, and a little more.
-fn log_with(position: Position) -> ExpectedContent {
+fn log_containing(position: Position) -> ExpectedContent {
     let epochs = vec![(position.epoch, Offset::ZERO)];
     ExpectedContent::Log(LogExtent { epochs, end_offset: position.end_offset.plus(100), ..LogExtent::default() })
 }
@@ -151,10 +146,9 @@ fn workload(seed: u64, lossless: bool) -> ChangeWorkload {
 }
 
 /// Metadata of every family, at `position`.
-fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Result<MetadataImage, BrokenPromise> {
+fn draw_image(seed: u64, position: Position, lossless: bool) -> Result<MetadataImage, BrokenPromise> {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    let features = features(lossless);
-    delta.replay_all(&features).map_err(BrokenPromise::from_error)?;
+    delta.replay_all(&feature_records(lossless)).map_err(BrokenPromise::from_error)?;
     let changes = workload(seed, lossless).draw_changes(delta.image(), 60);
     for change in &changes {
         delta.replay_all(change).map_err(BrokenPromise::from_error)?;
@@ -162,7 +156,8 @@ fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Res
     Ok(delta.apply(position, TimestampMs(1_700_000_000_000)))
 }
 
-fn features(lossless: bool) -> [VersionedRecord; 2] {
+/// The records that set the metadata version and the migration state MIGRATION.
+fn feature_records(lossless: bool) -> [VersionedRecord; 2] {
     // Eligible leader replicas need a level that is not for production yet.
     let level = if lossless { MetadataVersion::V4_0_IV1 } else { MetadataVersion::LATEST_PRODUCTION };
     let version = FeatureLevelRecord {
@@ -177,39 +172,37 @@ fn features(lossless: bool) -> [VersionedRecord; 2] {
     [at_latest_version(version), at_latest_version(state)]
 }
 
-impl OpenStore {
+impl StoreFixture {
     /// Claims the harness's empty store and fills it a little.
-    async fn claim_and_fill(harness: &mut dyn StoreHarness) -> std::result::Result<Self, BrokenPromise> {
+    async fn claim_and_fill(harness: &mut dyn StoreHarness) -> Result<Self, BrokenPromise> {
         let store = harness.store().await;
         let leadership = harness.elect_next_leader().await;
-        let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
-        let mut writer = store.open_writer(claimed).await.map_err(text("writer"))?;
+        let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(failed_step("first claim"))?;
+        let mut writer = store.open_writer(claimed).await.map_err(failed_step("writer"))?;
         let lossless = store.capability().lossless;
-        let image = if claimed.next == ClaimFollowUp::Resume {
-            let image = load(&*store).await?;
-            let mut open = Self { store: Arc::clone(&store), leadership, claimed, writer, image };
-            open.write(features(lossless).to_vec()).await?;
-            for change in open.changes(1, 20) {
-                open.write(change).await?;
+
+        // A log has no full sync, so it is filled batch by batch.
+        if claimed.next == ClaimFollowUp::Resume {
+            let image = load_image(&*store).await?;
+            let mut fixture = Self { store: Arc::clone(&store), leadership, claimed, writer, image };
+            fixture.write(feature_records(lossless).to_vec()).await?;
+            for change in fixture.draw_changes(1, 20) {
+                fixture.write(change).await?;
             }
-            return Ok(open);
-        } else {
-            let image = some_image(1, Position { epoch: leadership.epoch, end_offset: Offset(500) }, lossless)?;
-            writer.full_sync(&image).await.map_err(text("first sync"))?;
-            image
-        };
+            return Ok(fixture);
+        }
+
+        let image = draw_image(1, Position { epoch: leadership.epoch, end_offset: Offset(500) }, lossless)?;
+        writer.full_sync(&image).await.map_err(failed_step("first sync"))?;
         Ok(Self { store, leadership, claimed, writer, image })
     }
 
-    fn batch(&self, records: Vec<VersionedRecord>) -> std::result::Result<MetadataBatch, BrokenPromise> {
-        batch(&self.image, self.leadership, records)
+    fn build_batch(&self, records: Vec<VersionedRecord>) -> Result<MetadataBatch, BrokenPromise> {
+        build_batch(&self.image, self.leadership, records)
     }
 
     /// Submits a batch on the present image, and keeps the result as the new one.
-    fn submit(
-        &mut self,
-        records: Vec<VersionedRecord>,
-    ) -> std::result::Result<(WriteReceipt, Position), BrokenPromise> {
+    fn submit(&mut self, records: Vec<VersionedRecord>) -> Result<(WriteReceipt, Position), BrokenPromise> {
         self.submit_in(TransactionPart::None, records)
     }
 
@@ -218,54 +211,61 @@ impl OpenStore {
         &mut self,
         txn: TransactionPart,
         records: Vec<VersionedRecord>,
-    ) -> std::result::Result<(WriteReceipt, Position), BrokenPromise> {
-        let batch = MetadataBatch { txn, ..self.batch(records)? };
+    ) -> Result<(WriteReceipt, Position), BrokenPromise> {
+        let batch = MetadataBatch { txn, ..self.build_batch(records)? };
         self.image = batch.after.clone();
         let end = batch.end();
         Ok((self.writer.submit(batch), end))
     }
 
-    async fn write(&mut self, records: Vec<VersionedRecord>) -> std::result::Result<(), BrokenPromise> {
-        self.writer.wait_until_ready().await.map_err(text("ready"))?;
+    async fn write(&mut self, records: Vec<VersionedRecord>) -> Result<(), BrokenPromise> {
+        self.writer.wait_until_ready().await.map_err(failed_step("ready"))?;
         let (receipt, end) = self.submit(records)?;
-        let position = receipt.await.map_err(text("write"))?;
+        let position = receipt.await.map_err(failed_step("write"))?;
         ensure!(position == end, "a batch that ends at {end} was acknowledged at {position}");
         Ok(())
     }
 
-    fn changes(&self, seed: u64, count: usize) -> Vec<Vec<VersionedRecord>> {
+    fn draw_changes(&self, seed: u64, count: usize) -> Vec<Vec<VersionedRecord>> {
         workload(seed, self.store.capability().lossless).draw_changes(&self.image, count)
+    }
+
+    fn draw_change(&self, seed: u64) -> Vec<VersionedRecord> {
+        self.draw_changes(seed, 1).pop().unwrap_or_default()
+    }
+
+    /// Whether the store is a metadata log, and not a projection of one.
+    fn is_log(&self) -> bool {
+        self.claimed.leadership.fence == StoreFence::KraftEpoch
     }
 
     /// Checks that the store holds exactly `image`, and reports that image's position. The future captures no reference
     /// to `self`, because the writer need not be `Sync`.
-    fn holds(
-        &self,
-        image: &MetadataImage,
-    ) -> impl Future<Output = std::result::Result<(), BrokenPromise>> + Send + use<> {
+    fn check_holds(&self, image: &MetadataImage) -> impl Future<Output = Result<(), BrokenPromise>> + Send + use<> {
         let store = Arc::clone(&self.store);
         let image = image.clone();
         async move {
-            let position = store.read_position().await.map_err(text("position"))?;
+            let position = store.read_position().await.map_err(failed_step("position"))?;
             ensure!(position == image.position(), "the store is at {position}, expected {}", image.position());
-            let stored = load(&*store).await?;
-            let same = same(&stored, &image, store.capability().lossless);
-            ensure!(same, "the store holds other metadata than expected: {}", difference(&stored, &image));
+            let stored = load_image(&*store).await?;
+            let is_equal = has_same_content(&stored, &image, store.capability().lossless);
+            ensure!(is_equal, "the store holds other metadata than expected: {}", describe_difference(&stored, &image));
             Ok(())
         }
     }
 }
 
 /// Whether both hold the same metadata, as far as the store can represent it.
-fn same(stored: &MetadataImage, image: &MetadataImage, lossless: bool) -> bool {
+fn has_same_content(stored: &MetadataImage, image: &MetadataImage, lossless: bool) -> bool {
     if lossless { stored.same_metadata(image) } else { ProjectedContent::of(stored) == ProjectedContent::of(image) }
 }
 
-fn batch(
+/// The batch with which this leader applies `records` to the image `before`.
+fn build_batch(
     before: &MetadataImage,
     leadership: KraftLeadership,
     records: Vec<VersionedRecord>,
-) -> std::result::Result<MetadataBatch, BrokenPromise> {
+) -> Result<MetadataBatch, BrokenPromise> {
     let mut delta = MetadataDelta::new(before);
     // The records that begin and end a transaction change no metadata.
     let changes = records.iter().filter(|record| {
@@ -278,9 +278,10 @@ fn batch(
     Ok(MetadataBatch { txn: TransactionPart::None, records: records.into(), before: before.clone(), after })
 }
 
-async fn load(store: &dyn MetadataStore) -> std::result::Result<MetadataImage, BrokenPromise> {
+/// Loads the whole store, and replays its records into an image.
+async fn load_image(store: &dyn MetadataStore) -> Result<MetadataImage, BrokenPromise> {
     let mut records: Vec<VersionedRecord> = Vec::new();
-    let position = store.load(&mut records).await.map_err(text("load"))?;
+    let position = store.load(&mut records).await.map_err(failed_step("load"))?;
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     delta.replay_all(&records).map_err(|error| BrokenPromise(format!("what was loaded can't be replayed: {error}")))?;
     Ok(delta.apply(position, TimestampMs(0)))
@@ -309,31 +310,40 @@ impl ProjectedContent {
             topics: topics
                 .iter()
                 .flat_map(|(id, name)| {
-                    let partitions = topics.partitions(id).map(move |(partition, p)| {
+                    let partitions = topics.partitions(id).map(move |(partition, state)| {
                         let kept = format!(
                             "{:?} {:?} {:?} {:?} {:?} {} {} {:?}",
-                            p.replicas,
-                            p.isr,
-                            p.adding_replicas,
-                            p.removing_replicas,
-                            p.leader,
-                            p.leader_epoch,
-                            p.partition_epoch,
-                            p.leader_recovery_state
+                            state.replicas,
+                            state.isr,
+                            state.adding_replicas,
+                            state.removing_replicas,
+                            state.leader,
+                            state.leader_epoch,
+                            state.partition_epoch,
+                            state.leader_recovery_state
                         );
                         (format!("{name} {partition}"), kept)
                     });
                     std::iter::once((name.to_string(), id.to_string())).chain(partitions)
                 })
                 .collect(),
-            configs: image.configs().iter().map(|(resource, e)| (format!("{resource:?}"), e.0.clone())).collect(),
-            quotas: image.quotas().iter().map(|(entity, e)| (format!("{entity:?}"), format!("{e:?}"))).collect(),
+            configs: image
+                .configs()
+                .iter()
+                .map(|(resource, entries)| (format!("{resource:?}"), entries.0.clone()))
+                .collect(),
+            quotas: image
+                .quotas()
+                .iter()
+                .map(|(entity, entries)| (format!("{entity:?}"), format!("{entries:?}")))
+                .collect(),
             scram: image
                 .scram()
                 .iter()
-                .map(|(key, c)| {
-                    let keys = (c.salt.clone(), c.stored_key.clone(), c.server_key.clone());
-                    (key.user.to_string(), key.mechanism, keys.0, keys.1, keys.2, c.iterations)
+                .map(|(key, credential)| {
+                    let ScramCredential { salt, stored_key, server_key, iterations } =
+                        ScramCredential::clone(credential);
+                    (key.user.to_string(), key.mechanism, salt, stored_key, server_key, iterations)
                 })
                 .collect(),
             acls: image.acls().iter().map(|(_, entry)| AccessControlEntry::clone(entry)).collect(),
@@ -343,8 +353,8 @@ impl ProjectedContent {
     }
 }
 
-/// The first few lines in which two images differ, for a reader.
-fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
+/// The first few differences between two images, for the message of a failed case.
+fn describe_difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
     let lines = |image: &MetadataImage| -> BTreeSet<String> {
         let kept = ProjectedContent::of(image);
         let topics = kept.topics.into_iter().map(|(name, content)| format!("topic {name}: {content}"));
@@ -364,7 +374,7 @@ fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
 }
 
 /// Checks that the operation `what` was refused, and returns its error.
-fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, BrokenPromise> {
+fn expect_refusal(result: Result<Position>, what: &str) -> Result<Error, BrokenPromise> {
     match result {
         Ok(position) => Err(BrokenPromise(format!("{what} was acknowledged at {position}"))),
         Err(error) => Ok(error),
@@ -374,13 +384,13 @@ fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, B
 async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> CaseResult {
     let store = harness.store().await;
     let leadership = harness.elect_next_leader().await;
-    let survey = store.survey(&leadership, &ExpectedContent::Nothing).await.map_err(text("first survey"))?;
-    let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
-    // A log is never copied from: it always goes on from its end.
+    let survey = store.survey(&leadership, &ExpectedContent::Nothing).await.map_err(failed_step("first survey"))?;
+    let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(failed_step("first claim"))?;
+    // A log is never copied from, so its claim always resumes.
     let is_log = claimed.leadership.fence == StoreFence::KraftEpoch;
-    let due = if is_log { ClaimFollowUp::Resume } else { ClaimFollowUp::Copy };
-    ensure!(survey.next == due, "the first survey announces {:?}, not {due:?}", survey.next);
-    ensure!(claimed.next == due, "the first claim asks for {:?}, not for {due:?}", claimed.next);
+    let expected = if is_log { ClaimFollowUp::Resume } else { ClaimFollowUp::Copy };
+    ensure!(survey.next == expected, "the first survey announces {:?}, not {expected:?}", survey.next);
+    ensure!(claimed.next == expected, "the first claim asks for {:?}, not for {expected:?}", claimed.next);
     ensure!(is_log || store.capability().full_sync, "a store that is copied from must support full syncs");
     Ok(CaseOutcome::Passed)
 }
@@ -399,171 +409,185 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Case
     };
     let store = harness.store().await;
     let leadership = harness.elect_next_leader().await;
-    let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
+    let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(failed_step("first claim"))?;
     ensure!(claimed.next == ClaimFollowUp::Copy, "the first claim asks for {:?}, not for the copy", claimed.next);
-    let mut writer = store.open_writer(claimed).await.map_err(text("writer"))?;
+    let mut writer = store.open_writer(claimed).await.map_err(failed_step("writer"))?;
 
-    let copied = load(&*store).await?;
-    ensure!(same(&copied, &original, false), "the copy is incomplete: {}", difference(&copied, &original));
+    let copied = load_image(&*store).await?;
+    ensure!(
+        has_same_content(&copied, &original, false),
+        "the copy is incomplete: {}",
+        describe_difference(&copied, &original)
+    );
     if !store.capability().checks_loads {
-        let counts = projection.compare(&copied, 1).await.map_err(text("the comparison with the copy"))?.total();
+        let counts = projection.compare(&copied, 1).await.map_err(failed_step("the comparison with the copy"))?.total();
         ensure!(counts.compared > 0 && counts.divergent == 0, "the comparison does not confirm the copy: {counts:?}");
     }
     let mut log = MetadataDelta::new(&copied);
-    log.replay_all(&features(false)).map_err(BrokenPromise::from_error)?;
+    log.replay_all(&feature_records(false)).map_err(BrokenPromise::from_error)?;
     let copied = log.apply(Position { epoch: leadership.epoch, end_offset: Offset(500) }, TimestampMs(0));
-    writer.full_sync(&copied).await.map_err(text("the sync after the copy"))?;
+    writer.full_sync(&copied).await.map_err(failed_step("the sync after the copy"))?;
 
-    let mut open = OpenStore { store, leadership, claimed, writer, image: copied.clone() };
-    for change in ChangeWorkload::new(32).draw_changes(&open.image, 10) {
-        open.write(change).await?;
+    let mut fixture = StoreFixture { store, leadership, claimed, writer, image: copied.clone() };
+    for change in ChangeWorkload::new(32).draw_changes(&fixture.image, 10) {
+        fixture.write(change).await?;
     }
-    open.store = harness.store().await;
-    open.leadership = harness.elect_next_leader().await;
-    let expected = log_with(open.image.position());
-    open.claimed = open.store.claim(&open.leadership, &expected).await.map_err(text("the next leader's claim"))?;
-    open.writer = open.store.open_writer(open.claimed).await.map_err(text("the next leader's writer"))?;
-    match open.claimed.next {
+    fixture.store = harness.store().await;
+    fixture.leadership = harness.elect_next_leader().await;
+    let expected = log_containing(fixture.image.position());
+    fixture.claimed =
+        fixture.store.claim(&fixture.leadership, &expected).await.map_err(failed_step("the next leader's claim"))?;
+    fixture.writer =
+        fixture.store.open_writer(fixture.claimed).await.map_err(failed_step("the next leader's writer"))?;
+    match fixture.claimed.next {
         ClaimFollowUp::Copy => {
             return Err(BrokenPromise("the next leader is asked to copy into a log that has everything".to_owned()));
         }
-        ClaimFollowUp::FullSync => drop(open.writer.full_sync(&open.image).await.map_err(text("the next sync"))?),
+        ClaimFollowUp::FullSync => {
+            drop(fixture.writer.full_sync(&fixture.image).await.map_err(failed_step("the next sync"))?)
+        }
         ClaimFollowUp::Resume => {}
     }
-    for change in ChangeWorkload::new(33).draw_changes(&open.image, 10) {
-        open.write(change).await?;
+    for change in ChangeWorkload::new(33).draw_changes(&fixture.image, 10) {
+        fixture.write(change).await?;
     }
-    open.holds(&open.image).await?;
+    fixture.check_holds(&fixture.image).await?;
 
-    let latest = projection.compare(&open.image, 1).await.map_err(text("comparison"))?;
+    let latest = projection.compare(&fixture.image, 1).await.map_err(failed_step("comparison"))?;
     ensure!(latest.total().compared > 0, "the comparison looked at nothing");
     ensure!(latest.total().divergent == 0, "the store differs from what was written: {:?}", latest.differences);
-    let earlier = projection.compare(&copied, 1).await.map_err(text("comparison"))?;
+    let earlier = projection.compare(&copied, 1).await.map_err(failed_step("comparison"))?;
     ensure!(earlier.total().divergent > 0, "the comparison overlooks twenty changes");
     Ok(CaseOutcome::Passed)
 }
 
 async fn an_empty_store_loads_what_was_synced_into_it(harness: &mut dyn StoreHarness) -> CaseResult {
-    let open = OpenStore::claim_and_fill(harness).await?;
-    open.holds(&open.image).await?;
+    let fixture = StoreFixture::claim_and_fill(harness).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_batch_is_visible_once_it_is_acknowledged(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    for change in open.changes(2, 5) {
-        open.write(change).await?;
-        open.holds(&open.image).await?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    for change in fixture.draw_changes(2, 5) {
+        fixture.write(change).await?;
+        fixture.check_holds(&fixture.image).await?;
     }
     Ok(CaseOutcome::Passed)
 }
 
 async fn receipts_resolve_in_the_order_of_the_calls(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
     let mut receipts = Vec::new();
-    for change in open.changes(3, 6) {
-        receipts.push(open.submit(change)?);
+    for change in fixture.draw_changes(3, 6) {
+        receipts.push(fixture.submit(change)?);
     }
-    let acknowledged = |answer: Result<Position>, end: Position| {
-        let position = answer.map_err(text("receipt"))?;
+
+    let check_acknowledged = |answer: Result<Position>, end: Position| {
+        let position = answer.map_err(failed_step("receipt"))?;
         ensure!(position == end, "a batch that ends at {end} was acknowledged at {position}");
         Ok(())
     };
+
     // Awaited in reverse: writes and answers must still follow the order of the calls.
-    let last = receipts.pop().ok_or_else(|| BrokenPromise("there is no change".to_owned()))?;
-    acknowledged(last.0.await, last.1)?;
+    let (last_receipt, last_end) = receipts.pop().ok_or_else(|| BrokenPromise("there is no change".to_owned()))?;
+    check_acknowledged(last_receipt.await, last_end)?;
     for (mut receipt, end) in receipts.into_iter().rev() {
         match std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut receipt).poll(cx))).await {
-            Poll::Ready(answer) => acknowledged(answer, end)?,
+            Poll::Ready(answer) => check_acknowledged(answer, end)?,
             Poll::Pending => {
                 return Err(BrokenPromise(format!("the batch that ends at {end} is open, and a later one is not")));
             }
         }
     }
-    open.holds(&open.image).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_batch_for_another_position_is_refused_and_changes_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    let here = open.image.position();
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    let here = fixture.image.position();
     for shift in [1, 7] {
         let elsewhere = Position { end_offset: here.end_offset.plus(shift), ..here };
-        let change = open.changes(4, 1).pop().unwrap_or_default();
-        let wrong = batch(&open.image.with_position(elsewhere, TimestampMs(0)), open.leadership, change)?;
-        let error = refused(open.writer.submit(wrong).await, "a batch for another position")?;
+        let change = fixture.draw_change(4);
+        let wrong = build_batch(&fixture.image.with_position(elsewhere, TimestampMs(0)), fixture.leadership, change)?;
+        let error = expect_refusal(fixture.writer.submit(wrong).await, "a batch for another position")?;
         ensure!(error.kind() == ErrorKind::Conflict, "refused as {:?}, not as a conflict", error.kind());
         ensure!(error.outcome() == WriteOutcome::NotApplied, "a refused batch must be known as not applied");
-        open.writer.barrier().await.map_err(text("barrier"))?;
-        open.holds(&open.image).await?;
+        fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
+        fixture.check_holds(&fixture.image).await?;
     }
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if open.claimed.leadership.fence == StoreFence::KraftEpoch {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if fixture.is_log() {
         return Ok(CaseOutcome::Skipped("a log judges each append by its expected offset alone"));
     }
-    let here = open.image.position();
+
+    let here = fixture.image.position();
     let elsewhere = Position { end_offset: here.end_offset.plus(5), ..here };
-    let change = open.changes(5, 1).pop().unwrap_or_default();
-    let wrong = batch(&open.image.with_position(elsewhere, TimestampMs(0)), open.leadership, change.clone())?;
-    let right = open.batch(change.clone())?;
-    let first = open.writer.submit(wrong);
-    let second = open.writer.submit(right);
-    refused(first.await, "a batch for another position")?;
-    let error = refused(second.await, "a batch behind a failed one")?;
+    let change = fixture.draw_change(5);
+    let wrong =
+        build_batch(&fixture.image.with_position(elsewhere, TimestampMs(0)), fixture.leadership, change.clone())?;
+    let right = fixture.build_batch(change.clone())?;
+
+    let first = fixture.writer.submit(wrong);
+    let second = fixture.writer.submit(right);
+    expect_refusal(first.await, "a batch for another position")?;
+    let error = expect_refusal(second.await, "a batch behind a failed one")?;
     ensure!(error.outcome() == WriteOutcome::NotApplied, "a batch behind a failed one is certainly not applied");
-    open.writer.barrier().await.map_err(text("barrier"))?;
-    open.holds(&open.image).await?;
-    open.write(change).await?;
-    open.holds(&open.image).await?;
+
+    fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
+    fixture.check_holds(&fixture.image).await?;
+    fixture.write(change).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_newer_claim_fences_the_earlier_writer(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut old = OpenStore::claim_and_fill(harness).await?;
-    let change = old.changes(6, 1).pop().unwrap_or_default();
+    let mut old = StoreFixture::claim_and_fill(harness).await?;
+    let change = old.draw_change(6);
     let leadership = harness.elect_next_leader().await;
-    let position = old.store.read_position().await.map_err(text("position"))?;
-    let claimed = old.store.claim(&leadership, &log_with(position)).await.map_err(text("newer claim"))?;
-    let mut writer = old.store.open_writer(claimed).await.map_err(text("newer writer"))?;
+    let position = old.store.read_position().await.map_err(failed_step("position"))?;
+    let claimed = old.store.claim(&leadership, &log_containing(position)).await.map_err(failed_step("newer claim"))?;
+    let mut writer = old.store.open_writer(claimed).await.map_err(failed_step("newer writer"))?;
 
     // The deposed writer's batch is correct except for the claim.
-    let before = load(&*old.store).await?.with_position(position, TimestampMs(0));
-    let late = batch(&old.image.with_position(position, TimestampMs(0)), old.leadership, change.clone())?;
-    let error = refused(old.writer.submit(late).await, "a deposed writer's batch")?;
+    let before = load_image(&*old.store).await?.with_position(position, TimestampMs(0));
+    let late = build_batch(&old.image.with_position(position, TimestampMs(0)), old.leadership, change.clone())?;
+    let error = expect_refusal(old.writer.submit(late).await, "a deposed writer's batch")?;
     ensure!(error.outcome() == WriteOutcome::NotApplied, "a fenced batch must be known as not applied: {error}");
     ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced: {error}", error.kind());
     ensure!(old.writer.barrier().await.is_err(), "a deposed writer's barrier must fail");
-    old.holds(&before).await?;
+    old.check_holds(&before).await?;
 
-    let next = batch(&old.image.with_position(position, TimestampMs(0)), leadership, change)?;
+    let next = build_batch(&old.image.with_position(position, TimestampMs(0)), leadership, change)?;
     let after = next.after.clone();
-    writer.submit(next).await.map_err(text("the newer writer's batch"))?;
-    old.holds(&after).await?;
+    writer.submit(next).await.map_err(failed_step("the newer writer's batch"))?;
+    old.check_holds(&after).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut old = OpenStore::claim_and_fill(harness).await?;
+    let mut old = StoreFixture::claim_and_fill(harness).await?;
     let mut images = vec![old.image.clone()];
     let mut receipts = Vec::new();
-    for change in old.changes(15, 4) {
+    for change in old.draw_changes(15, 4) {
         receipts.push(old.submit(change)?);
         images.push(old.image.clone());
     }
 
     // A newer leader claims before these receipts are awaited.
     let leadership = harness.elect_next_leader().await;
-    let expected = log_with(old.image.position());
-    let claimed = old.store.claim(&leadership, &expected).await.map_err(text("newer claim"))?;
-    let stored = load(&*old.store).await?;
+    let expected = log_containing(old.image.position());
+    let claimed = old.store.claim(&leadership, &expected).await.map_err(failed_step("newer claim"))?;
+    let stored = load_image(&*old.store).await?;
 
     // The lowest and the highest number of batches that may have landed.
-    let mut least = 0;
-    let mut most = receipts.len();
+    let mut landed_min = 0;
+    let mut landed_max = receipts.len();
     for (number, (receipt, end)) in receipts.into_iter().enumerate() {
         match receipt.await {
             Ok(position) => {
@@ -573,63 +597,68 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
                     "a batch that ends at {end} landed behind the claim, which was at {}",
                     claimed.position
                 );
-                least = number + 1;
+                landed_min = number + 1;
             }
-            Err(error) if error.outcome() == WriteOutcome::NotApplied => most = most.min(number),
-            // It was on its way when its writer was deposed. The claim has decided its fate.
+            Err(error) if error.outcome() == WriteOutcome::NotApplied => landed_max = landed_max.min(number),
+            // The batch was in flight when its writer was deposed, so it may or may not have landed before the claim.
             Err(_) => {}
         }
     }
 
     ensure!(old.writer.barrier().await.is_err(), "a deposed writer's barrier must fail");
-    let position = old.store.read_position().await.map_err(text("position"))?;
+    let position = old.store.read_position().await.map_err(failed_step("position"))?;
     ensure!(position == claimed.position, "the claim said {}, and the store is at {position}", claimed.position);
     let lossless = old.store.capability().lossless;
-    ensure!(same(&load(&*old.store).await?, &stored, lossless), "the store changed behind the claim");
+    ensure!(has_same_content(&load_image(&*old.store).await?, &stored, lossless), "the store changed behind the claim");
 
     // A batch may be half written, in which case only the next writer can finish it.
     if claimed.batch_end.is_none() {
-        let landed = images.iter().enumerate().filter(|(_, image)| same(&stored, image, lossless));
+        let landed = images.iter().enumerate().filter(|(_, image)| has_same_content(&stored, image, lossless));
         let landed: Vec<usize> = landed.map(|(number, _)| number).collect();
         ensure!(
-            landed.iter().any(|landed| (least..=most).contains(landed)),
-            "between {least} and {most} batches landed, and the store holds {landed:?} of them"
+            landed.iter().any(|landed| (landed_min..=landed_max).contains(landed)),
+            "between {landed_min} and {landed_max} batches landed, and the store holds {landed:?} of them"
         );
     }
     Ok(CaseOutcome::Passed)
 }
 
 async fn claiming_again_fences_our_own_earlier_writer(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut old = OpenStore::claim_and_fill(harness).await?;
-    if old.claimed.leadership.fence == StoreFence::KraftEpoch {
+    let mut old = StoreFixture::claim_and_fill(harness).await?;
+    if old.is_log() {
         return Ok(CaseOutcome::Skipped("in a log the epoch is the claim, and claiming it again changes nothing"));
     }
-    let claimed =
-        old.store.claim(&old.leadership, &log_with(old.image.position())).await.map_err(text("second claim"))?;
+
+    let claimed = old
+        .store
+        .claim(&old.leadership, &log_containing(old.image.position()))
+        .await
+        .map_err(failed_step("second claim"))?;
     ensure!(
         claimed.next == ClaimFollowUp::Resume,
         "a synced store claimed again must be resumed, not {:?}",
         claimed.next
     );
     ensure!(claimed.position == old.image.position(), "the claim says {}", claimed.position);
-    let mut writer = old.store.open_writer(claimed).await.map_err(text("second writer"))?;
-    let change = old.changes(7, 1).pop().unwrap_or_default();
-    let late = old.batch(change.clone())?;
-    refused(old.writer.submit(late.clone()).await, "a batch of the writer before the second claim")?;
-    writer.submit(late.clone()).await.map_err(text("the second writer's batch"))?;
-    old.holds(&late.after).await?;
+    let mut writer = old.store.open_writer(claimed).await.map_err(failed_step("second writer"))?;
+
+    let change = old.draw_change(7);
+    let late = old.build_batch(change.clone())?;
+    expect_refusal(old.writer.submit(late.clone()).await, "a batch of the writer before the second claim")?;
+    writer.submit(late.clone()).await.map_err(failed_step("the second writer's batch"))?;
+    old.check_holds(&late.after).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn an_older_epoch_cannot_claim(harness: &mut dyn StoreHarness) -> CaseResult {
     let older = harness.elect_next_leader().await;
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    let claim = open.store.claim(&older, &log_with(open.image.position())).await;
-    let error = refused(claim.map(|claimed| claimed.position), "a claim of an older epoch")?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    let claim = fixture.store.claim(&older, &log_containing(fixture.image.position())).await;
+    let error = expect_refusal(claim.map(|claimed| claimed.position), "a claim of an older epoch")?;
     ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
-    let change = open.changes(8, 1).pop().unwrap_or_default();
-    open.write(change).await?;
-    open.holds(&open.image).await?;
+    let change = fixture.draw_change(8);
+    fixture.write(change).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
@@ -637,23 +666,23 @@ async fn another_node_cannot_claim_with_the_same_epoch(harness: &mut dyn StoreHa
     if !harness.takes_made_up_leadership() {
         return Ok(CaseOutcome::Skipped("a log elects one leader for each epoch by itself"));
     }
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    let rival = KraftLeadership { id: NodeId(open.leadership.id.0 + 1000), ..open.leadership };
-    let claim = open.store.claim(&rival, &log_with(open.image.position())).await;
-    let error = refused(claim.map(|claimed| claimed.position), "a rival's claim")?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    let rival = KraftLeadership { id: NodeId(fixture.leadership.id.0 + 1000), ..fixture.leadership };
+    let claim = fixture.store.claim(&rival, &log_containing(fixture.image.position())).await;
+    let error = expect_refusal(claim.map(|claimed| claimed.position), "a rival's claim")?;
     ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
-    let change = open.changes(9, 1).pop().unwrap_or_default();
-    open.write(change).await?;
+    let change = fixture.draw_change(9);
+    fixture.write(change).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if open.claimed.leadership.fence == StoreFence::KraftEpoch {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if fixture.is_log() {
         return Ok(CaseOutcome::Skipped("a log is never ahead of itself"));
     }
 
-    let position = open.image.position();
+    let position = fixture.image.position();
     let shorter = LogExtent {
         epochs: vec![(position.epoch, Offset::ZERO)],
         end_offset: Offset(position.end_offset.0 - 1),
@@ -671,8 +700,8 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
         (ExpectedContent::Log(shorter), "by a log that ends before it"),
         (ExpectedContent::Log(other_branch), "by a log with another epoch at its position"),
     ] {
-        let claim = open.store.claim(&leadership, &expected).await;
-        let error = refused(claim.map(|claimed| claimed.position), &format!("a claim {what}"))?;
+        let claim = fixture.store.claim(&leadership, &expected).await;
+        let error = expect_refusal(claim.map(|claimed| claimed.position), &format!("a claim {what}"))?;
         ensure!(
             matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::Invalid),
             "a claim {what} was refused as {:?}: {error}",
@@ -682,105 +711,110 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
     }
 
     // The attempts must not have fenced the writer.
-    let change = open.changes(10, 1).pop().unwrap_or_default();
-    open.write(change).await?;
-    open.holds(&open.image).await?;
+    let change = fixture.draw_change(10);
+    fixture.write(change).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
     let older = harness.elect_next_leader().await;
-    let mut open = OpenStore::claim_and_fill(harness).await?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
     let newer = harness.elect_next_leader().await;
-    let expected = log_with(open.image.position());
-    if open.claimed.leadership.fence != StoreFence::KraftEpoch {
-        let survey = open.store.survey(&older, &expected).await;
-        let error = refused(survey.map(|survey| survey.position), "a survey for an older epoch")?;
+    let expected = log_containing(fixture.image.position());
+
+    if !fixture.is_log() {
+        let survey = fixture.store.survey(&older, &expected).await;
+        let error = expect_refusal(survey.map(|survey| survey.position), "a survey for an older epoch")?;
         ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
-        let survey = open.store.survey(&newer, &ExpectedContent::Nothing).await;
-        refused(survey.map(|survey| survey.position), "a survey for a log that has copied nothing")?;
+        let survey = fixture.store.survey(&newer, &ExpectedContent::Nothing).await;
+        expect_refusal(survey.map(|survey| survey.position), "a survey for a log that has copied nothing")?;
     }
-    let survey = open.store.survey(&newer, &expected).await.map_err(text("survey"))?;
+
+    let survey = fixture.store.survey(&newer, &expected).await.map_err(failed_step("survey"))?;
     ensure!(survey.holds_role, "the survey does not report that the store is claimed");
-    if open.claimed.leadership.fence != StoreFence::KraftEpoch {
-        ensure!(survey.position == open.image.position(), "the survey says {}", survey.position);
+    if !fixture.is_log() {
+        ensure!(survey.position == fixture.image.position(), "the survey says {}", survey.position);
         // The survey must not have fenced the writer. (In a log only the election fences, and moves the end.)
-        let change = open.changes(12, 1).pop().unwrap_or_default();
-        open.write(change).await?;
-        open.holds(&open.image).await?;
+        let change = fixture.draw_change(12);
+        fixture.write(change).await?;
+        fixture.check_holds(&fixture.image).await?;
     }
-    let claimed = open.store.claim(&newer, &log_with(open.image.position())).await.map_err(text("claim"))?;
+
+    let claimed =
+        fixture.store.claim(&newer, &log_containing(fixture.image.position())).await.map_err(failed_step("claim"))?;
     ensure!(claimed.next == survey.next, "the survey announced {:?}, the claim gave {:?}", survey.next, claimed.next);
     Ok(CaseOutcome::Passed)
 }
 
 async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) -> CaseResult {
-    let open = OpenStore::claim_and_fill(harness).await?;
-    if open.claimed.leadership.fence == StoreFence::KraftEpoch {
+    let fixture = StoreFixture::claim_and_fill(harness).await?;
+    if fixture.is_log() {
         return Ok(CaseOutcome::Skipped("only a log itself can claim it"));
     }
 
-    let position = open.image.position();
+    let position = fixture.image.position();
     let second = harness.elect_next_leader().await;
-    // Both copies continued in an epoch of the same number, at the same offset.
-    let copy = |began: i64| {
+    // Two copies of the log continued in an epoch of the same number, at the same offset. They differ only in the time
+    // at which that epoch began.
+    let log_copy = |epoch_start_ms: i64| {
         ExpectedContent::Log(LogExtent {
             epochs: vec![(position.epoch, Offset::ZERO), (second.epoch, position.end_offset.plus(50))],
             end_offset: position.end_offset.plus(100),
-            epoch_start_times: [(second.epoch, TimestampMs(began))].into(),
+            epoch_start_times: [(second.epoch, TimestampMs(epoch_start_ms))].into(),
         })
     };
-    open.store.claim(&second, &copy(1_000)).await.map_err(text("the claim of one copy"))?;
+    fixture.store.claim(&second, &log_copy(1_000)).await.map_err(failed_step("the claim of one copy"))?;
 
     let third = harness.elect_next_leader().await;
     for leadership in [second, third] {
-        let claim = open.store.claim(&leadership, &copy(1_001)).await;
-        let error = refused(claim.map(|claimed| claimed.position), "a claim by another copy of the log")?;
+        let claim = fixture.store.claim(&leadership, &log_copy(1_001)).await;
+        let error = expect_refusal(claim.map(|claimed| claimed.position), "a claim by another copy of the log")?;
         let kind = error.kind();
         let outcome = error.outcome();
         ensure!(kind == ErrorKind::Corrupt, "a claim by another copy was refused as {kind:?}: {error}");
         ensure!(outcome == WriteOutcome::NotApplied, "a refused claim writes nothing");
     }
-    open.store.claim(&third, &copy(1_000)).await.map_err(text("the next claim of the first copy"))?;
+    fixture.store.claim(&third, &log_copy(1_000)).await.map_err(failed_step("the next claim of the first copy"))?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_barrier_settles_everything_submitted(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
     let mut receipts = Vec::new();
-    for change in open.changes(11, 5) {
-        receipts.push(open.submit(change)?);
+    for change in fixture.draw_changes(11, 5) {
+        receipts.push(fixture.submit(change)?);
     }
-    let position = open.writer.barrier().await.map_err(text("barrier"))?;
-    ensure!(position == open.image.position(), "the barrier says {position}, expected {}", open.image.position());
-    open.holds(&open.image).await?;
+    let position = fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
+    ensure!(position == fixture.image.position(), "the barrier says {position}, expected {}", fixture.image.position());
+    fixture.check_holds(&fixture.image).await?;
     for (receipt, end) in receipts {
-        ensure!(receipt.await.map_err(text("receipt"))? == end, "a receipt contradicts the barrier");
+        ensure!(receipt.await.map_err(failed_step("receipt"))? == end, "a receipt contradicts the barrier");
     }
     Ok(CaseOutcome::Passed)
 }
 
 async fn dropping_receipts_cancels_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    for change in open.changes(12, 3) {
-        drop(open.submit(change)?);
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    for change in fixture.draw_changes(12, 3) {
+        drop(fixture.submit(change)?);
     }
-    open.writer.barrier().await.map_err(text("barrier"))?;
-    open.holds(&open.image).await?;
+    fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
     if !harness.lose_answers(1).await {
         return Ok(CaseOutcome::Skipped("the harness can't lose answers"));
     }
 
-    let mut images = vec![open.image.clone()];
+    let mut images = vec![fixture.image.clone()];
     let mut receipts = Vec::new();
-    for change in open.changes(16, 3) {
-        receipts.push(open.submit(change)?);
-        images.push(open.image.clone());
+    for change in fixture.draw_changes(16, 3) {
+        receipts.push(fixture.submit(change)?);
+        images.push(fixture.image.clone());
     }
 
     let mut unknown = 0;
@@ -794,75 +828,82 @@ async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> C
     }
     ensure!(unknown > 0, "the harness lost no answer");
 
-    let position = open.writer.barrier().await.map_err(text("barrier"))?;
+    let position = fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
     ensure!(position.end_offset >= acknowledged, "the barrier says {position}, and more was acknowledged");
     let settled = images.into_iter().find(|image| image.position() == position);
-    open.image = settled.ok_or_else(|| BrokenPromise(format!("the barrier says {position}, where no batch ends")))?;
-    open.holds(&open.image).await?;
+    fixture.image =
+        settled.ok_or_else(|| BrokenPromise(format!("the barrier says {position}, where no batch ends")))?;
+    fixture.check_holds(&fixture.image).await?;
 
-    let change = open.changes(17, 1).pop().unwrap_or_default();
-    open.write(change).await?;
-    open.holds(&open.image).await?;
+    let change = fixture.draw_change(17);
+    fixture.write(change).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
-fn begin() -> VersionedRecord {
+fn begin_record() -> VersionedRecord {
     at_latest_version(BeginTransactionRecord::default())
 }
 
-fn end() -> VersionedRecord {
+fn end_record() -> VersionedRecord {
     at_latest_version(EndTransactionRecord::default())
 }
 
 const NO_TRANSACTIONS: CaseOutcome = CaseOutcome::Skipped("the backend takes no transactions");
 
 async fn a_transaction_becomes_visible_as_a_whole(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if !open.store.capability().transactions {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if !fixture.store.capability().transactions {
         return Ok(NO_TRANSACTIONS);
     }
-    let before = open.image.clone();
-    let mut changes = open.changes(18, 3).into_iter();
+
+    let before = fixture.image.clone();
+    let mut changes = fixture.draw_changes(18, 3).into_iter();
     let mut next = || changes.next().unwrap_or_default();
     let first = next();
     let second = next();
     let third = next();
-    let first = [vec![begin()], first].concat();
-    let third = [third, vec![end()]].concat();
+    let first = [vec![begin_record()], first].concat();
+    let third = [third, vec![end_record()]].concat();
+
     for (txn, records) in [(TransactionPart::Begin, first), (TransactionPart::In, second)] {
-        let (receipt, _) = open.submit_in(txn, records)?;
-        let position = receipt.await.map_err(text("batch of a transaction"))?;
+        let (receipt, _) = fixture.submit_in(txn, records)?;
+        let position = receipt.await.map_err(failed_step("batch of a transaction"))?;
         ensure!(position == before.position(), "an open transaction moved the store to {position}");
-        open.holds(&before).await?;
+        fixture.check_holds(&before).await?;
     }
-    let (receipt, whole) = open.submit_in(TransactionPart::End { batches: 3 }, third)?;
-    let position = receipt.await.map_err(text("end of the transaction"))?;
-    ensure!(position == whole, "a transaction that ends at {whole} was acknowledged at {position}");
-    open.holds(&open.image).await?;
+
+    let (receipt, transaction_end) = fixture.submit_in(TransactionPart::End { batches: 3 }, third)?;
+    let position = receipt.await.map_err(failed_step("end of the transaction"))?;
+    ensure!(position == transaction_end, "a transaction that ends at {transaction_end} was acknowledged at {position}");
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn an_incomplete_transaction_leaves_no_trace(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if !open.store.capability().transactions {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if !fixture.store.capability().transactions {
         return Ok(NO_TRANSACTIONS);
     }
-    let before = open.image.clone();
-    let mut changes = open.changes(19, 2).into_iter();
+
+    let before = fixture.image.clone();
+    let mut changes = fixture.draw_changes(19, 2).into_iter();
     let mut next = || changes.next().unwrap_or_default();
     let first = next();
     let last = next();
-    let (receipt, _) = open.submit_in(TransactionPart::Begin, [vec![begin()], first.clone()].concat())?;
-    receipt.await.map_err(text("begin of a transaction"))?;
+
+    let (receipt, _) = fixture.submit_in(TransactionPart::Begin, [vec![begin_record()], first.clone()].concat())?;
+    receipt.await.map_err(failed_step("begin of a transaction"))?;
     // The batch in the middle was never sent.
-    let (receipt, _) = open.submit_in(TransactionPart::End { batches: 3 }, [last, vec![end()]].concat())?;
-    let error = refused(receipt.await, "an incomplete transaction")?;
+    let (receipt, _) = fixture.submit_in(TransactionPart::End { batches: 3 }, [last, vec![end_record()]].concat())?;
+    let error = expect_refusal(receipt.await, "an incomplete transaction")?;
     ensure!(error.outcome() == WriteOutcome::NotApplied, "an incomplete transaction is certainly not applied: {error}");
-    open.writer.barrier().await.map_err(text("barrier"))?;
-    open.holds(&before).await?;
-    open.image = before;
-    open.write(first).await?;
-    open.holds(&open.image).await?;
+
+    fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
+    fixture.check_holds(&before).await?;
+    fixture.image = before;
+    fixture.write(first).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
@@ -876,56 +917,60 @@ impl RecordSink for FailingSink {
 }
 
 async fn a_load_ends_with_the_error_of_its_sink(harness: &mut dyn StoreHarness) -> CaseResult {
-    let open = OpenStore::claim_and_fill(harness).await?;
-    let error = refused(open.store.load(&mut FailingSink).await, "a load into a failing sink")?;
+    let fixture = StoreFixture::claim_and_fill(harness).await?;
+    let error = expect_refusal(fixture.store.load(&mut FailingSink).await, "a load into a failing sink")?;
     ensure!(error.to_string().contains("takes nothing"), "the sink's error was replaced by {error}");
-    open.holds(&open.image).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_second_sync_writes_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if !open.store.capability().full_sync {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if !fixture.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
-    let report = open.writer.full_sync(&open.image).await.map_err(text("second sync"))?;
+    let report = fixture.writer.full_sync(&fixture.image).await.map_err(failed_step("second sync"))?;
     ensure!(report.written == 0 && report.deleted == 0, "a sync of what is equal wrote: {report:?}");
     ensure!(report.compared > 0, "a sync that compares nothing proves nothing");
-    open.holds(&open.image).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(
     harness: &mut dyn StoreHarness,
 ) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if !open.store.capability().full_sync {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if !fixture.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
-    let before = open.image.clone();
+
+    let before = fixture.image.clone();
     let next_producer_id = ProducerId(before.producer_id().map_or(0, |next| next.0) + 7_000);
     let handed_out = ProducerIdsRecord { next_producer_id, ..ProducerIdsRecord::default() };
-    open.write(vec![at_latest_version(handed_out)]).await?;
+    fixture.write(vec![at_latest_version(handed_out)]).await?;
+
     // An image without these ids, as after another controller was active in the store.
-    let report = open.writer.full_sync(&before).await.map_err(text("sync"))?;
+    let report = fixture.writer.full_sync(&before).await.map_err(failed_step("sync"))?;
     let reported = match report.ahead.as_slice() {
         [VersionedRecord { record: MetadataRecord::ProducerIds(ids), .. }] => Some(ids.next_producer_id),
         _ => None,
     };
     ensure!(reported == Some(next_producer_id), "the sync tells {:?}", report.ahead);
-    let stored = load(&*open.store).await?.producer_id();
+    let stored = load_image(&*fixture.store).await?.producer_id();
     ensure!(stored == Some(next_producer_id), "{next_producer_id} came next, and after the sync {stored:?}");
-    let expected = log_with(open.image.position());
-    let survey = open.store.survey(&open.leadership, &expected).await.map_err(text("survey"))?;
+
+    let expected = log_containing(fixture.image.position());
+    let survey = fixture.store.survey(&fixture.leadership, &expected).await.map_err(failed_step("survey"))?;
     ensure!(survey.next == ClaimFollowUp::FullSync, "the log lacks ids, and {:?} would follow", survey.next);
-    let report = open.writer.full_sync(&open.image).await.map_err(text("second sync"))?;
+
+    let report = fixture.writer.full_sync(&fixture.image).await.map_err(failed_step("second sync"))?;
     ensure!(report.ahead.is_empty(), "the image knows of them, and the sync tells {report:?}");
     Ok(CaseOutcome::Passed)
 }
 
 async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    if !open.store.capability().full_sync {
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    if !fixture.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
 
@@ -948,27 +993,24 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
         token_id: "leaver".to_owned(),
         ..DelegationTokenRecord::default()
     };
-    open.write(vec![at_latest_version(credential), at_latest_version(token)]).await?;
+    fixture.write(vec![at_latest_version(credential), at_latest_version(token)]).await?;
 
     // Families that grew or shrank, and topics that were recreated: same name and partitions, another id.
-    let position = Position { end_offset: open.image.position().end_offset.plus(1000), ..open.image.position() };
-    let other = some_image(99, position, open.store.capability().lossless)?;
-    let other = with_topics_created_anew(&open.image, &other)?;
-    open.writer.full_sync(&other).await.map_err(text("sync"))?;
-    open.image = other;
-    open.holds(&open.image).await?;
+    let position = Position { end_offset: fixture.image.position().end_offset.plus(1000), ..fixture.image.position() };
+    let other = draw_image(99, position, fixture.store.capability().lossless)?;
+    let other = with_topics_created_anew(&fixture.image, &other)?;
+    fixture.writer.full_sync(&other).await.map_err(failed_step("sync"))?;
+    fixture.image = other;
+    fixture.check_holds(&fixture.image).await?;
 
-    let change = open.changes(13, 1).pop().unwrap_or_default();
-    open.write(change).await?;
-    open.holds(&open.image).await?;
+    let change = fixture.draw_change(13);
+    fixture.write(change).await?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
 /// Adds three topics of `before` to `image`, with the same names and partitions but new ids.
-fn with_topics_created_anew(
-    before: &MetadataImage,
-    image: &MetadataImage,
-) -> std::result::Result<MetadataImage, BrokenPromise> {
+fn with_topics_created_anew(before: &MetadataImage, image: &MetadataImage) -> Result<MetadataImage, BrokenPromise> {
     let mut delta = MetadataDelta::new(image);
     let version = before.metadata_version_or_lowest().partition_record_version();
     for (number, (name, id)) in (1..=3).zip(before.topics().iter_by_name()) {
@@ -984,12 +1026,12 @@ fn with_topics_created_anew(
 }
 
 async fn random_batches_arrive_as_written(harness: &mut dyn StoreHarness) -> CaseResult {
-    let mut open = OpenStore::claim_and_fill(harness).await?;
-    for change in open.changes(14, 120) {
-        open.writer.wait_until_ready().await.map_err(text("ready"))?;
-        drop(open.submit(change)?);
+    let mut fixture = StoreFixture::claim_and_fill(harness).await?;
+    for change in fixture.draw_changes(14, 120) {
+        fixture.writer.wait_until_ready().await.map_err(failed_step("ready"))?;
+        drop(fixture.submit(change)?);
     }
-    open.writer.barrier().await.map_err(text("barrier"))?;
-    open.holds(&open.image).await?;
+    fixture.writer.barrier().await.map_err(failed_step("barrier"))?;
+    fixture.check_holds(&fixture.image).await?;
     Ok(CaseOutcome::Passed)
 }

@@ -72,9 +72,9 @@ struct MemLogState {
     images: Vec<MetadataImage>,
     epochs: Vec<(KRaftLeaderEpoch, Offset)>,
     /// The batches of the open transaction, if there is one.
-    staged: Option<Vec<Vec<VersionedRecord>>>,
+    open_transaction: Option<Vec<Vec<VersionedRecord>>>,
     /// How many of the next appends lose their answer.
-    reply_lost: usize,
+    replies_to_lose: usize,
     /// Nothing before this offset can be read.
     start: Offset,
     fails_reads: bool,
@@ -87,7 +87,7 @@ pub struct MemLog {
     state: Arc<Mutex<MemLogState>>,
     leader: Arc<watch::Sender<LeaderAndEpoch>>,
     end: Arc<watch::Sender<Offset>>,
-    broken: Option<LogMutant>,
+    mutant: Option<LogMutant>,
 }
 
 impl Default for MemLog {
@@ -105,25 +105,25 @@ impl MemLog {
                 batches: Vec::new(),
                 images: Vec::new(),
                 epochs: Vec::new(),
-                staged: None,
-                reply_lost: 0,
+                open_transaction: None,
+                replies_to_lose: 0,
                 start: Offset::ZERO,
                 fails_reads: false,
                 fails_confirmations: false,
             })),
             leader: Arc::new(watch::Sender::new(leaderless)),
             end: Arc::new(watch::Sender::new(Offset::ZERO)),
-            broken: None,
+            mutant: None,
         }
     }
 
     /// An empty log that has this bug.
     pub fn broken(mutant: LogMutant) -> Self {
-        Self { broken: Some(mutant), ..Self::new() }
+        Self { mutant: Some(mutant), ..Self::new() }
     }
 
-    fn is(&self, mutant: LogMutant) -> bool {
-        self.broken == Some(mutant)
+    fn has_bug(&self, mutant: LogMutant) -> bool {
+        self.mutant == Some(mutant)
     }
 
     fn state(&self) -> MutexGuard<'_, MemLogState> {
@@ -135,8 +135,8 @@ impl MemLog {
         let epoch = KRaftLeaderEpoch(self.leader.borrow().epoch.0 + 1);
         {
             let mut state = self.state();
-            if !self.is(LogMutant::TransactionOutlivesItsLeader) {
-                state.staged = None;
+            if !self.has_bug(LogMutant::TransactionOutlivesItsLeader) {
+                state.open_transaction = None;
             }
             let base = state.end();
             state.epochs.push((epoch, base));
@@ -152,15 +152,15 @@ impl MemLog {
     /// A separate log with only the batches up to `end_offset` (exclusive), like an old copy of the data directory. It
     /// has no leader.
     pub fn old_copy(&self, end_offset: Offset) -> Self {
-        let copy = Self { broken: self.broken, ..Self::new() };
+        let copy = Self { mutant: self.mutant, ..Self::new() };
         {
-            let whole = self.state();
+            let original = self.state();
             let mut state = copy.state();
-            let kept = whole.batches.iter().take_while(|batch| batch.end_offset <= end_offset).count();
-            state.batches = whole.batches.iter().take(kept).cloned().collect();
-            state.images = whole.images.iter().take(kept).cloned().collect();
+            let kept = original.batches.iter().take_while(|batch| batch.end_offset <= end_offset).count();
+            state.batches = original.batches.iter().take(kept).cloned().collect();
+            state.images = original.images.iter().take(kept).cloned().collect();
             let end = state.end();
-            state.epochs = whole.epochs.iter().filter(|(_, start)| *start < end).copied().collect();
+            state.epochs = original.epochs.iter().filter(|(_, start)| *start < end).copied().collect();
             let epoch = match state.epochs.last() {
                 Some((epoch, _)) => *epoch,
                 None => KRaftLeaderEpoch(0),
@@ -181,7 +181,7 @@ impl MemLog {
 
     /// Loses the answers of the next `count` appends: the append happens, but its receipt reports an unknown outcome.
     pub fn lose_replies(&self, count: usize) {
-        self.state().reply_lost = count;
+        self.state().replies_to_lose = count;
     }
 
     /// Keeps only the present image, as after a snapshot. It ignores any hold on older records.
@@ -208,7 +208,7 @@ impl MemLog {
     fn try_append(&self, append: AppendRequest) -> Result<Position> {
         let leader = *self.leader.borrow();
         let refused = |kind, reason: String| Err(Error::not_applied(kind, reason));
-        let is_other_epoch = append.epoch != leader.epoch && !self.is(LogMutant::StaleEpochAccepted);
+        let is_other_epoch = append.epoch != leader.epoch && !self.has_bug(LogMutant::StaleEpochAccepted);
         if is_other_epoch || !leader.active {
             return refused(
                 ErrorKind::ControllerFenced,
@@ -216,7 +216,7 @@ impl MemLog {
             );
         }
 
-        if !self.is(LogMutant::RulesForgotten) {
+        if !self.has_bug(LogMutant::RulesForgotten) {
             append.check()?;
         }
         for record in &append.records {
@@ -229,7 +229,7 @@ impl MemLog {
         let mut state = self.state();
         let end = state.end();
         let misplaced = append.expected.is_some_and(|expected| expected != end);
-        if misplaced && !self.is(LogMutant::ExpectedOffsetIgnored) {
+        if misplaced && !self.has_bug(LogMutant::ExpectedOffsetIgnored) {
             return refused(
                 ErrorKind::Conflict,
                 format!("the log ends at {end}, expected {}", append.expected.unwrap_or(end)),
@@ -240,28 +240,28 @@ impl MemLog {
         let is_outside_transaction = append.txn == TransactionPart::None;
         let batches = match append.txn {
             TransactionPart::None => vec![append.records],
-            TransactionPart::Begin | TransactionPart::In if self.is(LogMutant::TransactionShownEarly) => {
+            TransactionPart::Begin | TransactionPart::In if self.has_bug(LogMutant::TransactionShownEarly) => {
                 vec![append.records]
             }
-            TransactionPart::Begin if self.is(LogMutant::BeginGoesOn) => {
-                state.staged.get_or_insert_default().push(append.records);
+            TransactionPart::Begin if self.has_bug(LogMutant::BeginGoesOn) => {
+                state.open_transaction.get_or_insert_default().push(append.records);
                 return Ok(state.image().position());
             }
             TransactionPart::Begin => {
-                state.staged = Some(vec![append.records]);
+                state.open_transaction = Some(vec![append.records]);
                 return Ok(state.image().position());
             }
             TransactionPart::In => {
-                state.staged.as_mut().ok_or_else(discarded)?.push(append.records);
+                state.open_transaction.as_mut().ok_or_else(discarded)?.push(append.records);
                 return Ok(state.image().position());
             }
             TransactionPart::End { batches } => {
-                let mut staged = state.staged.take().ok_or_else(discarded)?;
-                staged.push(append.records);
-                if u32::try_from(staged.len()) != Ok(batches) && !self.is(LogMutant::MiscountAccepted) {
+                let mut transaction = state.open_transaction.take().ok_or_else(discarded)?;
+                transaction.push(append.records);
+                if u32::try_from(transaction.len()) != Ok(batches) && !self.has_bug(LogMutant::MiscountAccepted) {
                     return Err(discarded());
                 }
-                staged
+                transaction
             }
         };
 
@@ -271,7 +271,7 @@ impl MemLog {
         for records in batches {
             let count = i64::try_from(records.len()).unwrap_or(i64::MAX);
             let next = base.plus(count);
-            if self.is(LogMutant::HalfATransactionWritten) {
+            if self.has_bug(LogMutant::HalfATransactionWritten) {
                 for (base, next, records, image) in written.drain(..) {
                     state.push(base, next, leader.epoch, Vec::into(records), image);
                 }
@@ -321,7 +321,7 @@ impl MemLogState {
     }
 }
 
-fn stopped() -> Error {
+fn dropped_error() -> Error {
     Error::not_applied(ErrorKind::Unavailable, "the log was dropped")
 }
 
@@ -329,7 +329,7 @@ fn stopped() -> Error {
 impl MetadataLog for MemLog {
     async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         let mut watch = self.leader.subscribe();
-        let leader = watch.wait_for(|leader| Some(*leader) != known).await.map_err(|_| stopped())?;
+        let leader = watch.wait_for(|leader| Some(*leader) != known).await.map_err(|_| dropped_error())?;
         Ok(*leader)
     }
 
@@ -337,8 +337,8 @@ impl MetadataLog for MemLog {
         let result = self.try_append(append);
         let lost = {
             let mut state = self.state();
-            let lost = state.reply_lost > 0;
-            state.reply_lost = state.reply_lost.saturating_sub(1);
+            let lost = state.replies_to_lose > 0;
+            state.replies_to_lose = state.replies_to_lose.saturating_sub(1);
             lost
         };
         if lost {
@@ -360,17 +360,17 @@ impl MetadataLog for MemLog {
 
     fn extent(&self) -> LogExtent {
         let state = self.state();
-        let late = i64::from(self.is(LogMutant::EpochStartsLate));
+        let late = i64::from(self.has_bug(LogMutant::EpochStartsLate));
         let epochs = state.epochs.iter().map(|(epoch, start)| (*epoch, start.plus(late))).collect();
         LogExtent { epochs, end_offset: state.end(), ..LogExtent::default() }
     }
 
     async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
         let mut watch = self.end.subscribe();
-        if self.is(LogMutant::CommittedDoesNotWait) {
+        if self.has_bug(LogMutant::CommittedDoesNotWait) {
             return Ok(*watch.borrow());
         }
-        let end = watch.wait_for(|end| *end > end_offset).await.map_err(|_| stopped())?;
+        let end = watch.wait_for(|end| *end > end_offset).await.map_err(|_| dropped_error())?;
         Ok(*end)
     }
 
@@ -386,13 +386,13 @@ impl MetadataLog for MemLog {
         let wanted = state.batches.iter().filter(|batch| batch.base_offset >= from).take_while(|batch| {
             let first = records == 0;
             records += batch.records.len().max(1);
-            first || records <= records_max || self.is(LogMutant::ReadUnbounded)
+            first || records <= records_max || self.has_bug(LogMutant::ReadUnbounded)
         });
         Ok(wanted.cloned().collect())
     }
 
     async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
-        if self.is(LogMutant::ImageTooNew) {
+        if self.has_bug(LogMutant::ImageTooNew) {
             return Ok(Some(self.image()));
         }
         let state = self.state();
@@ -410,7 +410,7 @@ impl MetadataLog for MemLog {
 
     /// Has nothing to do, because this log never purges records by itself. Only the mutant removes some here.
     fn hold(&self, _end_offset: Offset) {
-        if self.is(LogMutant::HeldIsRemoved) {
+        if self.has_bug(LogMutant::HeldIsRemoved) {
             let mut state = self.state();
             let last = state.batches.pop();
             let images = state.images.split_off(0);

@@ -30,15 +30,28 @@ struct MemStoreState {
     synced: bool,
     claim: Option<KraftLeadership>,
     /// When the epoch of the claim began in the claimant's log.
-    began: Option<TimestampMs>,
+    claim_epoch_start: Option<TimestampMs>,
     /// How many claims were made. The latest count is the fencing token.
     claims: u128,
     /// How many of the next batches fail: see [`MemStore::fail_batches`].
-    failing: usize,
-    answers_lost: usize,
+    batches_to_fail: usize,
+    answers_to_lose: usize,
     transaction: Option<MemTransaction>,
-    /// For [`StoreMutant::UnknownLandsLater`]: the batch, and whether a barrier was seen since.
-    late: Option<(MetadataImage, bool)>,
+    delayed: Option<DelayedBatch>,
+}
+
+/// For [`StoreMutant::UnknownLandsLater`]: a batch whose answer was lost, and that is applied only after a barrier.
+#[derive(Debug)]
+struct DelayedBatch {
+    after: MetadataImage,
+    has_barrier_passed: bool,
+}
+
+/// The claim under which a writer writes.
+#[derive(Clone, Copy)]
+struct WriterClaim {
+    leadership: KraftLeadership,
+    fencing_token: u128,
 }
 
 /// An open transaction. Its content is not needed, because the image of its last batch contains all of it.
@@ -50,10 +63,10 @@ struct MemTransaction {
 
 impl MemStoreState {
     /// For [`StoreMutant::UnknownLandsLater`]: applies the delayed batch, once a barrier has passed.
-    fn land(&mut self) {
-        if let Some((image, _)) = self.late.take_if(|(_, behind_barrier)| *behind_barrier) {
-            self.position = image.position();
-            self.image = image;
+    fn apply_delayed_batch(&mut self) {
+        if let Some(batch) = self.delayed.take_if(|batch| batch.has_barrier_passed) {
+            self.position = batch.after.position();
+            self.image = batch.after;
         }
     }
 }
@@ -103,23 +116,23 @@ impl MemStore {
     /// Refuses the next `count` batches as if the server could not be reached. They do not happen, but the writer can't
     /// know that.
     pub fn fail_batches(&self, count: usize) {
-        self.state().failing = count;
+        self.state().batches_to_fail = count;
     }
 
     /// The next `count` batches happen, and the writer gets no answer.
     pub fn lose_answers(&self, count: usize) {
-        self.state().answers_lost = count;
+        self.state().answers_to_lose = count;
     }
 
     fn state(&self) -> MutexGuard<'_, MemStoreState> {
         self.state.lock()
     }
 
-    fn is(&self, mutant: StoreMutant) -> bool {
+    fn has_bug(&self, mutant: StoreMutant) -> bool {
         self.mutant == Some(mutant)
     }
 
-    fn fenced(leadership: &KraftLeadership, holder: &KraftLeadership) -> Error {
+    fn fenced_error(leadership: &KraftLeadership, holder: &KraftLeadership) -> Error {
         Error::not_applied(
             ErrorKind::ControllerFenced,
             format!(
@@ -129,79 +142,89 @@ impl MemStore {
         )
     }
 
-    /// Whether this leader may claim the store as it is.
-    fn may_claim(&self, state: &MemStoreState, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<()> {
+    /// Checks that this leader may claim the store in its present state.
+    fn check_may_claim(
+        &self,
+        state: &MemStoreState,
+        leadership: &KraftLeadership,
+        expected: &ExpectedContent,
+    ) -> Result<()> {
         if let Some(holder) = state.claim {
             let newer = holder.epoch > leadership.epoch;
             let rival = holder.epoch == leadership.epoch && holder.id != leadership.id;
-            let yields_to_newer = newer && !self.is(StoreMutant::OldEpochMayClaim);
-            let yields_to_rival = rival && !self.is(StoreMutant::RivalMayClaim);
+            let yields_to_newer = newer && !self.has_bug(StoreMutant::OldEpochMayClaim);
+            let yields_to_rival = rival && !self.has_bug(StoreMutant::RivalMayClaim);
             if yields_to_newer || yields_to_rival {
-                return Err(Self::fenced(leadership, &holder));
+                return Err(Self::fenced_error(leadership, &holder));
             }
         }
-        let ahead = match expected.extent() {
+
+        let is_ahead_of_log = match expected.extent() {
             None => state.position > Position::START,
             Some(extent) => {
                 state.position.last().is_some_and(|last| extent.epoch_at(last) != Some(state.position.epoch))
             }
         };
-        if ahead && !self.is(StoreMutant::AheadOfLogMayClaim) {
+        if is_ahead_of_log && !self.has_bug(StoreMutant::AheadOfLogMayClaim) {
             return Err(Error::not_applied(
                 ErrorKind::Corrupt,
                 format!("the store is at {}, which is not in the log of node {}", state.position, leadership.id),
             ));
         }
-        let ours = state.claim.and_then(|holder| expected.extent()?.epoch_start_times.get(&holder.epoch).copied());
-        let is_another_copy = state.began.is_some() && ours.is_some() && state.began != ours;
-        if is_another_copy && !self.is(StoreMutant::AnotherCopyMayClaim) {
+
+        let epoch_start_in_log =
+            state.claim.and_then(|holder| expected.extent()?.epoch_start_times.get(&holder.epoch).copied());
+        let is_another_copy = state.claim_epoch_start.is_some()
+            && epoch_start_in_log.is_some()
+            && state.claim_epoch_start != epoch_start_in_log;
+        if is_another_copy && !self.has_bug(StoreMutant::AnotherCopyMayClaim) {
             return Err(Error::not_applied(ErrorKind::Corrupt, "another copy of this log has claimed the store"));
         }
         Ok(())
     }
 
-    /// Writes a batch. `claim` is the writer's leadership and fencing token. `held` tells whether that claim held when
-    /// the batch was submitted; only a mutant uses it.
-    fn apply(&self, claim: (KraftLeadership, u128), batch: &MetadataBatch, held: bool) -> Result<Position> {
+    /// Writes a batch. `claim_was_valid` is whether the writer's claim held when the batch was submitted; only a
+    /// mutant uses it.
+    fn apply(&self, claim: WriterClaim, batch: &MetadataBatch, claim_was_valid: bool) -> Result<Position> {
         let mut state = self.state();
-        if state.failing > 0 {
-            state.failing -= 1;
+        if state.batches_to_fail > 0 {
+            state.batches_to_fail -= 1;
             return Err(Error::unknown(ErrorKind::Unavailable, "the server can't be reached"));
         }
 
-        let stale = state.claims != claim.1;
-        let lands_late = held && self.is(StoreMutant::LateWritesLand);
-        if stale && !self.is(StoreMutant::FencingForgotten) && !lands_late {
-            let holder = state.claim.unwrap_or(claim.0);
-            return Err(Self::fenced(&claim.0, &holder));
+        let stale = state.claims != claim.fencing_token;
+        let lands_late = claim_was_valid && self.has_bug(StoreMutant::LateWritesLand);
+        if stale && !self.has_bug(StoreMutant::FencingForgotten) && !lands_late {
+            let holder = state.claim.unwrap_or(claim.leadership);
+            return Err(Self::fenced_error(&claim.leadership, &holder));
         }
 
-        let here = match state.transaction {
+        let position = match state.transaction {
             Some(transaction) => transaction.end,
             None => state.position,
         };
-        if here != batch.expected() && !self.is(StoreMutant::ExpectedPositionIgnored) {
+        if position != batch.expected() && !self.has_bug(StoreMutant::ExpectedPositionIgnored) {
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
-                format!("the store is at {here}, the batch expects {}", batch.expected()),
+                format!("the store is at {position}, the batch expects {}", batch.expected()),
             ));
         }
 
-        let visible = self.advance_transaction(&mut state, batch)?;
-        let lost = visible && state.answers_lost > 0;
-        if lost {
-            state.answers_lost -= 1;
+        let is_visible = self.advance_transaction(&mut state, batch)?;
+        let loses_answer = is_visible && state.answers_to_lose > 0;
+        if loses_answer {
+            state.answers_to_lose -= 1;
         }
-        if lost && self.is(StoreMutant::UnknownLandsLater) {
-            state.late = Some((batch.after.clone(), false));
-        } else if visible || self.is(StoreMutant::TransactionVisibleEarly) {
+        if loses_answer && self.has_bug(StoreMutant::UnknownLandsLater) {
+            state.delayed = Some(DelayedBatch { after: batch.after.clone(), has_barrier_passed: false });
+        } else if is_visible || self.has_bug(StoreMutant::TransactionVisibleEarly) {
             state.image = match self.mutant {
                 Some(mutant) => mutant.after_batch(&state.image, &batch.after),
                 None => batch.after.clone(),
             };
             state.position = batch.end();
         }
-        if lost {
+        if loses_answer {
             return Err(Error::unknown(ErrorKind::Unavailable, "the answer was lost"));
         }
         Ok(state.position)
@@ -221,25 +244,26 @@ impl MemStore {
                 state.transaction = Some(MemTransaction { batches, end: batch.end() });
                 Ok(false)
             }
-            (TransactionPart::End { batches: said }, Some(_))
-                if said == batches || self.is(StoreMutant::IncompleteTransactionLands) =>
+            (TransactionPart::End { batches: declared_batches }, Some(_))
+                if declared_batches == batches || self.has_bug(StoreMutant::IncompleteTransactionLands) =>
             {
                 Ok(true)
             }
-            (TransactionPart::End { batches: said }, Some(_)) => Err(Error::not_applied(
+            (TransactionPart::End { batches: declared_batches }, Some(_)) => Err(Error::not_applied(
                 ErrorKind::Conflict,
-                format!("the transaction has {batches} batches, not {said}; it is discarded, begin again"),
+                format!("the transaction has {batches} batches, not {declared_batches}; it is discarded, begin again"),
             )),
             (txn, _) => Err(Error::not_applied(ErrorKind::Invalid, format!("{txn:?} is out of order"))),
         }
     }
 
-    fn after_claim(&self, state: &MemStoreState, expected: &ExpectedContent) -> ClaimFollowUp {
+    /// What must follow a claim.
+    fn choose_follow_up(&self, state: &MemStoreState, expected: &ExpectedContent) -> ClaimFollowUp {
         match expected {
-            ExpectedContent::Nothing if self.is(StoreMutant::FirstClaimSyncs) => ClaimFollowUp::FullSync,
-            ExpectedContent::Nothing if self.is(StoreMutant::FirstClaimResumes) => ClaimFollowUp::Resume,
+            ExpectedContent::Nothing if self.has_bug(StoreMutant::FirstClaimSyncs) => ClaimFollowUp::FullSync,
+            ExpectedContent::Nothing if self.has_bug(StoreMutant::FirstClaimResumes) => ClaimFollowUp::Resume,
             ExpectedContent::Nothing => ClaimFollowUp::Copy,
-            ExpectedContent::Log(_) if self.is(StoreMutant::LaterClaimCopies) => ClaimFollowUp::Copy,
+            ExpectedContent::Log(_) if self.has_bug(StoreMutant::LaterClaimCopies) => ClaimFollowUp::Copy,
             ExpectedContent::Log(_) if state.synced => ClaimFollowUp::Resume,
             ExpectedContent::Log(_) | ExpectedContent::LogOverruling(_) => ClaimFollowUp::FullSync,
         }
@@ -250,10 +274,10 @@ impl MemStore {
 impl StoreProjection for MemStore {
     /// Compares the whole image as one entity.
     async fn compare(&self, image: &MetadataImage, _differences_max: usize) -> Result<StoreComparison> {
-        if self.is(StoreMutant::ComparesNothing) {
+        if self.has_bug(StoreMutant::ComparesNothing) {
             return Ok(StoreComparison::default());
         }
-        let equal = self.image().same_metadata(image) || self.is(StoreMutant::ComparisonOverlooksDifferences);
+        let equal = self.image().same_metadata(image) || self.has_bug(StoreMutant::ComparisonOverlooksDifferences);
         let counts = FamilyCounts { compared: 1, divergent: u64::from(!equal), ..FamilyCounts::default() };
         Ok(StoreComparison { families: [("all".to_owned(), counts)].into(), ..StoreComparison::default() })
     }
@@ -268,23 +292,27 @@ impl MetadataStore for MemStore {
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
         let (image, position) = {
             let mut state = self.state();
-            state.land();
+            state.apply_delayed_batch();
             (state.image.clone(), state.position)
         };
+
         // Metadata that never came from a log has no feature levels and no migration state either.
-        let from_log = image.features().metadata_version();
+        let metadata_version = image.features().metadata_version();
         let mut records: VecDeque<_> = image
-            .to_records_at(from_log.unwrap_or(MetadataVersion::LATEST_PRODUCTION))
+            .to_records_at(metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION))
             .map_err(|error| Error::not_applied(ErrorKind::Invalid, error.to_string()))?
-            .filter(|record| from_log.is_some() || !matches!(record.record, MetadataRecord::ZkMigrationState(_)))
+            .filter(|record| {
+                metadata_version.is_some() || !matches!(record.record, MetadataRecord::ZkMigrationState(_))
+            })
             .collect();
-        if self.is(StoreMutant::LoadStopsEarly) {
+        if self.has_bug(StoreMutant::LoadStopsEarly) {
             records.pop_back();
         }
+
         while !records.is_empty() {
             let batch = records.drain(..records.len().min(LOAD_RECORDS_MAX)).collect();
             let accepted = sink.accept(batch).await;
-            if !self.is(StoreMutant::SinkErrorSwallowed) {
+            if !self.has_bug(StoreMutant::SinkErrorSwallowed) {
                 accepted?;
             }
         }
@@ -293,23 +321,23 @@ impl MetadataStore for MemStore {
 
     async fn read_position(&self) -> Result<Position> {
         let mut state = self.state();
-        state.land();
+        state.apply_delayed_batch();
         Ok(state.position)
     }
 
     async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
         let survey = {
             let state = self.state();
-            if !self.is(StoreMutant::SurveyOverlooksTheHolder) {
-                self.may_claim(&state, leadership, expected)?;
+            if !self.has_bug(StoreMutant::SurveyOverlooksTheHolder) {
+                self.check_may_claim(&state, leadership, expected)?;
             }
             ClaimSurvey {
                 holds_role: state.claim.is_some(),
                 position: state.position,
-                next: self.after_claim(&state, expected),
+                next: self.choose_follow_up(&state, expected),
             }
         };
-        if self.is(StoreMutant::SurveyClaims) {
+        if self.has_bug(StoreMutant::SurveyClaims) {
             self.claim(leadership, expected).await?;
         }
         Ok(survey)
@@ -317,17 +345,20 @@ impl MetadataStore for MemStore {
 
     async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         let mut state = self.state();
-        self.may_claim(&state, leadership, expected)?;
-        let began = |epoch| expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
+        self.check_may_claim(&state, leadership, expected)?;
+
+        let epoch_start = |epoch| expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
         let is_same_epoch = state.claim.is_some_and(|holder| holder.epoch == leadership.epoch);
-        let of_earlier_claim = if is_same_epoch { state.began } else { None };
-        state.began = began(leadership.epoch).or(of_earlier_claim);
-        if state.claim != Some(*leadership) || !self.is(StoreMutant::ReclaimDoesNotFence) {
+        let of_earlier_claim = if is_same_epoch { state.claim_epoch_start } else { None };
+        state.claim_epoch_start = epoch_start(leadership.epoch).or(of_earlier_claim);
+
+        if state.claim != Some(*leadership) || !self.has_bug(StoreMutant::ReclaimDoesNotFence) {
             state.claims += 1;
         }
         state.claim = Some(*leadership);
         state.transaction = None;
-        let next = self.after_claim(&state, expected);
+
+        let next = self.choose_follow_up(&state, expected);
         Ok(ClaimGrant {
             leadership: StoreLeadership { kraft: *leadership, fence: StoreFence::Token(state.claims) },
             position: state.position,
@@ -337,12 +368,12 @@ impl MetadataStore for MemStore {
     }
 
     async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
-        let StoreFence::Token(claim) = claimed.leadership.fence else {
+        let StoreFence::Token(fencing_token) = claimed.leadership.fence else {
             return Err(Error::not_applied(ErrorKind::Invalid, "this claim is of another store"));
         };
         let queue = BatchQueue {
             store: self.clone(),
-            claim: (claimed.leadership.kraft, claim),
+            claim: WriterClaim { leadership: claimed.leadership.kraft, fencing_token },
             batches: VecDeque::new(),
             failed: false,
         };
@@ -353,8 +384,8 @@ impl MetadataStore for MemStore {
 /// A batch in the queue.
 struct SubmittedBatch {
     batch: MetadataBatch,
-    /// Whether the claim held at the call.
-    held: bool,
+    /// Whether the writer's claim held when the batch was submitted.
+    claim_was_valid: bool,
     answer: oneshot::Sender<Result<Position>>,
 }
 
@@ -362,29 +393,29 @@ struct SubmittedBatch {
 /// server would do, so that the suite sees what is visible before an answer, and in which order.
 struct BatchQueue {
     store: MemStore,
-    claim: (KraftLeadership, u128),
+    claim: WriterClaim,
     batches: VecDeque<SubmittedBatch>,
     failed: bool,
 }
 
 impl BatchQueue {
     fn write_next(&mut self) {
-        let reversed = self.store.is(StoreMutant::OrderReversed);
+        let reversed = self.store.has_bug(StoreMutant::OrderReversed);
         let next = if reversed { self.batches.pop_back() } else { self.batches.pop_front() };
-        let Some(SubmittedBatch { batch, held, answer }) = next else { return };
-        if answer.is_closed() && self.store.is(StoreMutant::DroppedReceiptCancels) {
+        let Some(SubmittedBatch { batch, claim_was_valid, answer }) = next else { return };
+        if answer.is_closed() && self.store.has_bug(StoreMutant::DroppedReceiptCancels) {
             return;
         }
-        let result = if self.failed && !self.store.is(StoreMutant::HoleAfterFailure) {
+        let result = if self.failed && !self.store.has_bug(StoreMutant::HoleAfterFailure) {
             Err(Error::not_applied(ErrorKind::Conflict, "an earlier batch failed, and this one goes with it"))
         } else {
-            self.store.apply(self.claim, &batch, held)
+            self.store.apply(self.claim, &batch, claim_was_valid)
         };
         if result.is_err() {
             self.failed = true;
             self.store.state().transaction = None;
         }
-        let result = if self.store.is(StoreMutant::FailureAcknowledged) { Ok(batch.end()) } else { result };
+        let result = if self.store.has_bug(StoreMutant::FailureAcknowledged) { Ok(batch.end()) } else { result };
         // The receipt may have been dropped.
         let _ = answer.send(result);
     }
@@ -420,9 +451,9 @@ impl StoreWriter for MemWriter {
         let (sender, receiver) = oneshot::channel();
         let out_of_order = {
             let mut queue = self.queue();
-            let held = queue.store.state().claims == queue.claim.1;
-            queue.batches.push_back(SubmittedBatch { batch, held, answer: sender });
-            queue.store.is(StoreMutant::ReceiptsOutOfOrder)
+            let claim_was_valid = queue.store.state().claims == queue.claim.fencing_token;
+            queue.batches.push_back(SubmittedBatch { batch, claim_was_valid, answer: sender });
+            queue.store.has_bug(StoreMutant::ReceiptsOutOfOrder)
         };
         let queue = Arc::clone(&self.queue);
         WriteReceipt::new(async move {
@@ -440,17 +471,17 @@ impl StoreWriter for MemWriter {
 
     async fn barrier(&mut self) -> Result<Position> {
         let mut queue = self.queue();
-        if !queue.store.is(StoreMutant::BarrierDoesNotWait) {
+        if !queue.store.has_bug(StoreMutant::BarrierDoesNotWait) {
             queue.write_all();
         }
         queue.failed = false;
         let mut state = queue.store.state();
-        if let Some((_, behind_barrier)) = &mut state.late {
-            *behind_barrier = true;
+        if let Some(batch) = &mut state.delayed {
+            batch.has_barrier_passed = true;
         }
-        if state.claims != queue.claim.1 && !queue.store.is(StoreMutant::FencingForgotten) {
-            let holder = state.claim.unwrap_or(queue.claim.0);
-            return Err(MemStore::fenced(&queue.claim.0, &holder));
+        if state.claims != queue.claim.fencing_token && !queue.store.has_bug(StoreMutant::FencingForgotten) {
+            let holder = state.claim.unwrap_or(queue.claim.leadership);
+            return Err(MemStore::fenced_error(&queue.claim.leadership, &holder));
         }
         Ok(state.position)
     }
@@ -460,10 +491,10 @@ impl StoreWriter for MemWriter {
         let queue = self.queue();
         let mut state = queue.store.state();
         let equal = state.image.same_metadata(image) && position == image.position();
-        let writes = !equal || queue.store.is(StoreMutant::SyncAlwaysWrites);
+        let writes = !equal || queue.store.has_bug(StoreMutant::SyncAlwaysWrites);
 
         let next_producer_id =
-            if queue.store.is(StoreMutant::SyncLowersProducerIds) { None } else { state.image.producer_id() };
+            if queue.store.has_bug(StoreMutant::SyncLowersProducerIds) { None } else { state.image.producer_id() };
         state.image = match queue.store.mutant {
             Some(mutant) => mutant.after_sync(&state.image, image),
             None => image.clone(),
@@ -474,13 +505,13 @@ impl StoreWriter for MemWriter {
         if let Some(next_producer_id) = next_producer_id {
             let mut delta = MetadataDelta::new(&state.image);
             let record = ProducerIdsRecord { next_producer_id, ..ProducerIdsRecord::default() };
-            let wrong = |error: crate::image::ReplayError| Error::not_applied(ErrorKind::Invalid, error.to_string());
+            let invalid = |error: crate::image::ReplayError| Error::not_applied(ErrorKind::Invalid, error.to_string());
             ahead.push(VersionedRecord::new(record, 0));
-            delta.replay_all(&ahead).map_err(wrong)?;
+            delta.replay_all(&ahead).map_err(invalid)?;
             state.image = delta.apply(image.position(), image.timestamp());
         }
 
-        state.synced = ahead.is_empty() || queue.store.is(StoreMutant::SyncAheadIsFinished);
+        state.synced = ahead.is_empty() || queue.store.has_bug(StoreMutant::SyncAheadIsFinished);
         if state.synced {
             state.position = image.position();
         }

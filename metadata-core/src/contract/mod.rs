@@ -28,6 +28,7 @@ pub use mutant::{DeletableFamily, KraftOnly, StoreMutant};
 pub use split_mix::SplitMix64;
 pub use workload::ChangeWorkload;
 
+use crate::error::Error;
 use crate::image::MetadataImage;
 use crate::leadership::KraftLeadership;
 use crate::projection::StoreProjection;
@@ -132,6 +133,11 @@ impl BrokenPromise {
     fn from_error(error: impl std::fmt::Display) -> Self {
         Self(error.to_string())
     }
+}
+
+/// For `map_err`: turns the error of a step that should have succeeded into a broken promise that names the step.
+fn failed_step(step: &'static str) -> impl Fn(Error) -> BrokenPromise {
+    move |error| BrokenPromise(format!("{step}: {error} ({:?}, {:?})", error.kind(), error.outcome()))
 }
 
 /// Runs one case by name on the store of a harness, in a runtime of its own.

@@ -161,9 +161,11 @@ impl StoreMutant {
             Self::LastRecordLost => before.clone(),
             Self::DeletesForgotten(family) => {
                 let kept = records(before).filter(|record| family_of(record) == Some(family));
-                rebuilt(kept.chain(records(after)), after)
+                rebuild_image(kept.chain(records(after)), after)
             }
-            Self::Loses(lost) => rebuilt(records(after).filter_map(|record| without(record, lost)), after),
+            Self::Loses(lost) => {
+                rebuild_image(records(after).filter_map(|record| remove_kraft_only(record, lost)), after)
+            }
             _ => after.clone(),
         }
     }
@@ -182,7 +184,7 @@ impl StoreMutant {
                     }
                     record
                 });
-                rebuilt(kept, after)
+                rebuild_image(kept, after)
             }
             Self::LastRecordLost => after.clone(),
             other => other.after_batch(before, after),
@@ -195,13 +197,14 @@ fn records(image: &MetadataImage) -> impl Iterator<Item = MetadataRecord> + '_ {
     image.to_records_at(MetadataVersion::HIGHEST).into_iter().flatten().map(|record| record.record)
 }
 
-/// The image that the records give, as far as they can be replayed: it is meant to be wrong.
-fn rebuilt(records: impl Iterator<Item = MetadataRecord>, like: &MetadataImage) -> MetadataImage {
+/// Builds an image from `records`, at the position of `original`. Records that can't be replayed are skipped, because
+/// the image is meant to be wrong.
+fn rebuild_image(records: impl Iterator<Item = MetadataRecord>, original: &MetadataImage) -> MetadataImage {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     for record in records {
         drop(delta.replay(&record));
     }
-    delta.apply(like.position(), like.timestamp())
+    delta.apply(original.position(), original.timestamp())
 }
 
 fn family_of(record: &MetadataRecord) -> Option<DeletableFamily> {
@@ -216,7 +219,8 @@ fn family_of(record: &MetadataRecord) -> Option<DeletableFamily> {
     }
 }
 
-fn without(mut record: MetadataRecord, lost: KraftOnly) -> Option<MetadataRecord> {
+/// The record without the metadata of the kind `lost`; `None` if the whole record is of that kind.
+fn remove_kraft_only(mut record: MetadataRecord, lost: KraftOnly) -> Option<MetadataRecord> {
     match (lost, &mut record) {
         (KraftOnly::Registrations, MetadataRecord::RegisterBroker(_) | MetadataRecord::RegisterController(_)) => None,
         (KraftOnly::Features, MetadataRecord::FeatureLevel(level)) if level.name != MetadataVersion::FEATURE_NAME => {

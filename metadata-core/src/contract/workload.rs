@@ -7,7 +7,7 @@ use crate::id::{
     AclId, BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId, ProducerId, TimestampMs,
     TopicId,
 };
-use crate::image::{ConfigResource, ConfigResourceType, MetadataDelta, MetadataImage};
+use crate::image::{ConfigResource, ConfigResourceType, LeaderRecoveryState, MetadataDelta, MetadataImage};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{
     AccessControlEntryRecord, BrokerEndpoint, BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord,
@@ -35,6 +35,13 @@ const OPERATION_READ: i8 = 3;
 const PERMISSION_DENY: i8 = 2;
 const PERMISSION_ALLOW: i8 = 3;
 
+/// The parts of a partition's state that only KRaft has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KraftPartitionField {
+    Directories,
+    EligibleLeaderReplicas,
+}
+
 /// A stream of changes that any Kafka controller could make and, unless configured otherwise, ZooKeeper can hold.
 /// Deterministic: the changes depend only on the seed and the images.
 #[derive(Debug, Clone)]
@@ -42,19 +49,19 @@ pub struct ChangeWorkload {
     seed: u64,
     random: SplitMix64,
     changes_made: u64,
-    kraft: bool,
+    includes_kraft_only: bool,
 }
 
 impl ChangeWorkload {
     /// The workload of this seed.
     pub fn new(seed: u64) -> Self {
-        Self { seed, random: SplitMix64(seed ^ 0x9e37_79b9_7f4a_7c15), changes_made: 0, kraft: false }
+        Self { seed, random: SplitMix64(seed ^ 0x9e37_79b9_7f4a_7c15), changes_made: 0, includes_kraft_only: false }
     }
 
     /// The workload of this seed, including changes that only KRaft can hold: registrations, finalized features, log
     /// directories, eligible leader replicas. It needs a metadata version of [`MetadataVersion::V4_0_IV1`] or later.
     pub fn of_kraft(seed: u64) -> Self {
-        Self { kraft: true, ..Self::new(seed) }
+        Self { includes_kraft_only: true, ..Self::new(seed) }
     }
 
     /// Mixes the log's end offset (exclusive) into the random state, so that running a seed again on its own result gives
@@ -78,7 +85,7 @@ impl ChangeWorkload {
         from.get(self.draw_below(from.len())).copied()
     }
 
-    fn uuid(&mut self) -> Uuid {
+    fn draw_uuid(&mut self) -> Uuid {
         // The high half is never 0, because such ids are reserved.
         Uuid::from_u64_pair(self.next_u64() | 1 << 62, self.next_u64())
     }
@@ -106,8 +113,8 @@ impl ChangeWorkload {
     /// The next change on `image`: one to a dozen records that belong together.
     pub fn draw_change(&mut self, image: &MetadataImage) -> Vec<VersionedRecord> {
         self.changes_made += 1;
-        if self.kraft && self.draw_below(3) == 0 {
-            let records = self.change_of_kraft(image);
+        if self.includes_kraft_only && self.draw_below(3) == 0 {
+            let records = self.draw_kraft_only_change(image);
             return records.into_iter().map(|record| at_version(record, MetadataVersion::V4_0_IV1)).collect();
         }
         let kind = self.draw_below(20);
@@ -175,11 +182,11 @@ impl ChangeWorkload {
             self.changes_made += 1;
             name = self.draw_topic_name();
         }
-        let topic_id = TopicId(self.uuid());
+        let topic_id = TopicId(self.draw_uuid());
         let mut records =
             vec![MetadataRecord::from(TopicRecord { name: name.clone(), topic_id, ..TopicRecord::default() })];
         if self.draw_below(3) == 0 {
-            records.push(config(ConfigResource::topic(name), "retention.ms", Some("60000")));
+            records.push(config_record(ConfigResource::topic(name), "retention.ms", Some("60000")));
         }
         for partition in 0..=i32::try_from(self.draw_below(6)).unwrap_or(0) {
             records.push(self.draw_partition(topic_id, partition));
@@ -188,8 +195,8 @@ impl ChangeWorkload {
     }
 
     fn draw_topic(&mut self, image: &MetadataImage) -> Option<TopicId> {
-        let at = self.draw_below(image.topics().len());
-        image.topics().iter().nth(at).map(|(id, _)| id)
+        let index = self.draw_below(image.topics().len());
+        image.topics().iter().nth(index).map(|(id, _)| id)
     }
 
     fn grow_topic(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
@@ -232,7 +239,7 @@ impl ChangeWorkload {
             }
             _ => {
                 change.leader = NodeId::NONE;
-                change.leader_recovery_state = 0;
+                change.leader_recovery_state = LeaderRecoveryState::Recovered.code();
             }
         }
         vec![change.into()]
@@ -243,11 +250,11 @@ impl ChangeWorkload {
         if self.draw_below(3) == 0 {
             let broker = if self.draw_below(2) == 0 { Some(self.draw_broker()) } else { None };
             let value = (self.draw_below(4) != 0).then_some("3");
-            return vec![config(ConfigResource::broker(broker), "log.cleaner.threads", value)];
+            return vec![config_record(ConfigResource::broker(broker), "log.cleaner.threads", value)];
         }
         let Some(topic) = self.draw_topic(image).and_then(|id| image.topics().name(id)) else { return Vec::new() };
         let value = (self.draw_below(4) != 0).then_some(value);
-        vec![config(ConfigResource::topic(topic.clone()), name, value)]
+        vec![config_record(ConfigResource::topic(topic.clone()), name, value)]
     }
 
     fn change_quota(&mut self) -> Vec<MetadataRecord> {
@@ -277,8 +284,8 @@ impl ChangeWorkload {
 
     /// Removes an existing credential in one case of three, and otherwise sets one.
     fn change_scram(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let at = self.draw_below(image.scram().len().max(1) * 3);
-        if let Some((key, _)) = image.scram().iter().nth(at) {
+        let index = self.draw_below(image.scram().len().max(1) * 3);
+        if let Some((key, _)) = image.scram().iter().nth(index) {
             let record = RemoveUserScramCredentialRecord {
                 name: key.user.to_string(),
                 mechanism: key.mechanism,
@@ -301,13 +308,13 @@ impl ChangeWorkload {
 
     /// Removes an existing ACL in one case of three, and otherwise adds one.
     fn change_acl(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let at = self.draw_below(image.acls().len().max(1) * 3);
-        if let Some((id, _)) = image.acls().iter().nth(at) {
+        let index = self.draw_below(image.acls().len().max(1) * 3);
+        if let Some((id, _)) = image.acls().iter().nth(index) {
             return vec![RemoveAccessControlEntryRecord { id, ..RemoveAccessControlEntryRecord::default() }.into()];
         }
         let prefixed = self.draw_below(3) == 0;
         let record = AccessControlEntryRecord {
-            id: AclId(self.uuid()),
+            id: AclId(self.draw_uuid()),
             resource_type: if self.draw_below(2) == 0 { RESOURCE_TOPIC } else { RESOURCE_GROUP },
             resource_name: format!("team-{}", self.draw_below(4)),
             pattern_type: if prefixed { PATTERN_PREFIXED } else { PATTERN_LITERAL },
@@ -323,8 +330,8 @@ impl ChangeWorkload {
 
     /// Removes an existing token in one case of two, and otherwise adds one.
     fn change_token(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let at = self.draw_below(image.tokens().len().max(1) * 2);
-        if let Some((token_id, _)) = image.tokens().iter().nth(at) {
+        let index = self.draw_below(image.tokens().len().max(1) * 2);
+        if let Some((token_id, _)) = image.tokens().iter().nth(index) {
             let record = RemoveDelegationTokenRecord {
                 token_id: token_id.to_string(),
                 ..RemoveDelegationTokenRecord::default()
@@ -338,13 +345,13 @@ impl ChangeWorkload {
             issue_timestamp: TimestampMs(1_729_500_000_000),
             max_timestamp: TimestampMs(1_730_104_800_000),
             expiration_timestamp: TimestampMs(1_729_586_400_000),
-            token_id: self.uuid().to_string(),
+            token_id: self.draw_uuid().to_string(),
             ..DelegationTokenRecord::default()
         };
         vec![record.into()]
     }
 
-    fn change_of_kraft(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
+    fn draw_kraft_only_change(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
         let id = self.draw_broker();
         match self.draw_below(6) {
             0 => match image.cluster().broker(id) {
@@ -356,8 +363,9 @@ impl ChangeWorkload {
                     BrokerRegistrationChangeRecord {
                         broker_id: id,
                         broker_epoch: present.epoch,
+                        // Kafka's codes: -1 unfences the broker, 1 fences it.
                         fenced: if present.fenced { -1 } else { 1 },
-                        log_dirs: vec![DirectoryId(self.uuid())],
+                        log_dirs: vec![DirectoryId(self.draw_uuid())],
                         ..Default::default()
                     }
                     .into(),
@@ -381,7 +389,8 @@ impl ChangeWorkload {
                 }
                 .into(),
             ],
-            kind => self.change_partition_of_kraft(image, kind == 4),
+            4 => self.change_partition_of_kraft(image, KraftPartitionField::Directories),
+            _ => self.change_partition_of_kraft(image, KraftPartitionField::EligibleLeaderReplicas),
         }
     }
 
@@ -396,13 +405,13 @@ impl ChangeWorkload {
                 port: 9092,
                 ..Default::default()
             }],
-            log_dirs: vec![DirectoryId(self.uuid())],
+            log_dirs: vec![DirectoryId(self.draw_uuid())],
             ..Default::default()
         }
         .into()
     }
 
-    fn change_partition_of_kraft(&mut self, image: &MetadataImage, directories: bool) -> Vec<MetadataRecord> {
+    fn change_partition_of_kraft(&mut self, image: &MetadataImage, field: KraftPartitionField) -> Vec<MetadataRecord> {
         let Some(topic_id) = self.draw_topic(image) else { return vec![self.register_broker(NodeId(1))] };
         let partitions: Vec<_> = image.topics().partitions(topic_id).collect();
         let Some((partition_id, present)) = partitions.get(self.draw_below(partitions.len())) else {
@@ -410,8 +419,8 @@ impl ChangeWorkload {
         };
         let mut change =
             PartitionChangeRecord { topic_id, partition_id: *partition_id, ..PartitionChangeRecord::default() };
-        if directories {
-            change.directories = Some(present.replicas.iter().map(|_| DirectoryId(self.uuid())).collect());
+        if field == KraftPartitionField::Directories {
+            change.directories = Some(present.replicas.iter().map(|_| DirectoryId(self.draw_uuid())).collect());
         } else {
             change.eligible_leader_replicas = Some(present.replicas.iter().take(self.draw_below(3)).copied().collect());
             change.last_known_elr = Some(present.replicas.iter().take(self.draw_below(3)).copied().collect());
@@ -442,7 +451,7 @@ pub(super) fn at_version(record: MetadataRecord, metadata_version: MetadataVersi
     VersionedRecord { record, version }
 }
 
-fn config(resource: ConfigResource, name: &str, value: Option<&str>) -> MetadataRecord {
+fn config_record(resource: ConfigResource, name: &str, value: Option<&str>) -> MetadataRecord {
     debug_assert!(resource.resource_type != ConfigResourceType::ClientMetrics);
     ConfigRecord {
         resource_type: resource.resource_type.code(),

@@ -171,7 +171,7 @@ impl MetadataDelta {
     fn clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), RecordConflict> {
         let topics = &mut self.image.topics;
         let has_elr =
-            |partition: &PartitionRegistration| !(partition.elr.is_empty() && partition.last_known_elr.is_empty());
+            |partition: &PartitionRegistration| !partition.elr.is_empty() || !partition.last_known_elr.is_empty();
         let topic_filter = match record.topic_name.as_str() {
             "" => None,
             name => Some(topics.id(name).ok_or_else(|| RecordConflict::UnknownTopicName(name.to_owned()))?),
@@ -182,6 +182,7 @@ impl MetadataDelta {
             .filter(|(key, partition)| is_in_scope(key) && has_elr(partition))
             .map(|(key, partition)| (key, Arc::clone(partition)))
             .collect();
+
         let clearing_change = PartitionChangeRecord {
             eligible_leader_replicas: Some(Vec::new()),
             last_known_elr: Some(Vec::new()),

@@ -220,7 +220,7 @@ pub struct AccessControlEntry {
 }
 
 impl AccessControlEntry {
-    fn names_a_host(&self) -> bool {
+    fn is_host_specific(&self) -> bool {
         &*self.host != "*"
     }
 }
@@ -323,9 +323,9 @@ impl AclsImage {
     /// prefix that the two share (as in Kafka's `StandardAuthorizerData.checkSection`).
     pub fn find_prefix_patterns(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
         // The key that sorts after all patterns with this name.
-        let last_with = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
+        let last_key_named = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
         let mut found = Vec::new();
-        let mut end = Bound::Included(last_with(name));
+        let mut end = Bound::Included(last_key_named(name));
         loop {
             let preceding = self.by_pattern.range((Bound::Unbounded, end)).next_back().map(|(pattern, _)| pattern);
             let Some(pattern) = preceding.filter(|pattern| pattern.resource_type == resource_type) else {
@@ -336,7 +336,7 @@ impl AclsImage {
                 Bound::Excluded(pattern.clone())
             } else {
                 let shared = name.chars().zip(pattern.name.chars()).take_while(|(one, other)| one == other);
-                Bound::Included(last_with(&shared.map(|(one, _)| one).collect::<String>()))
+                Bound::Included(last_key_named(&shared.map(|(one, _)| one).collect::<String>()))
             };
         }
     }
@@ -357,7 +357,7 @@ impl AclsImage {
         let mut ids = self.by_pattern.get(&entry.pattern).cloned().unwrap_or_default();
         ids.insert(id);
         self.by_pattern.insert(entry.pattern.clone(), ids);
-        if entry.names_a_host() {
+        if entry.is_host_specific() {
             *self.host_entry_counts.entry(Arc::clone(&entry.principal)).or_default() += 1;
         }
         self.entries.insert(id, Arc::new(entry));
@@ -366,7 +366,7 @@ impl AclsImage {
     pub(super) fn remove(&mut self, id: AclId) -> Option<Arc<AccessControlEntry>> {
         let entry = self.entries.remove(&id)?;
         // Decrement the principal's count. It is only put back if it stays above 0.
-        if entry.names_a_host()
+        if entry.is_host_specific()
             && let Some(count @ 2..) = self.host_entry_counts.remove(&entry.principal)
         {
             self.host_entry_counts.insert(Arc::clone(&entry.principal), count - 1);

@@ -108,9 +108,8 @@ impl MetadataImage {
     /// Whether nothing was copied into the log yet. Registrations and feature levels don't count, because they exist
     /// before the copy.
     pub fn is_free_of_cluster_metadata(&self) -> bool {
-        let is_copied =
-            |family: &MetadataFamily| !matches!(family, MetadataFamily::Features | MetadataFamily::Registrations);
-        !MetadataFamily::ALL.iter().filter(|family| is_copied(family)).any(|family| self.has(*family))
+        let exists_before_copy = |family| matches!(family, MetadataFamily::Features | MetadataFamily::Registrations);
+        MetadataFamily::ALL.iter().all(|family| exists_before_copy(*family) || !self.has(*family))
     }
 }
 

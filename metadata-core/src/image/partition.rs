@@ -71,14 +71,14 @@ fn normalize_directories(
     if !directories.is_empty() && directories.len() != replica_count {
         return Err(RecordConflict::DirectoryCount(directories.len(), replica_count));
     }
-    let unknown = directories.iter().all(|id| *id == DirectoryId::MIGRATING);
-    if unknown {
+    let are_all_unknown = directories.iter().all(|id| *id == DirectoryId::MIGRATING);
+    if are_all_unknown {
         return Ok(Box::default());
     }
     Ok(directories.into())
 }
 
-fn recovery_state(code: i8) -> Result<LeaderRecoveryState, RecordConflict> {
+fn parse_recovery_state(code: i8) -> Result<LeaderRecoveryState, RecordConflict> {
     LeaderRecoveryState::from_code(code).ok_or(RecordConflict::UnknownCode("leader recovery state", code.into()))
 }
 
@@ -110,7 +110,7 @@ impl PartitionRegistration {
             leader: record.leader.known(),
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
-            leader_recovery_state: recovery_state(record.leader_recovery_state)?,
+            leader_recovery_state: parse_recovery_state(record.leader_recovery_state)?,
         })
     }
 
@@ -153,10 +153,10 @@ impl PartitionRegistration {
     /// # Errors
     /// The record contradicts itself or the partition; the error says how.
     pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Self, RecordConflict> {
-        let or_else = |changed: &Option<Vec<NodeId>>, present: &[NodeId]| -> Box<[NodeId]> {
+        let changed_or = |changed: &Option<Vec<NodeId>>, present: &[NodeId]| -> Box<[NodeId]> {
             changed.as_deref().unwrap_or(present).into()
         };
-        let replicas = or_else(&change.replicas, &self.replicas);
+        let replicas = changed_or(&change.replicas, &self.replicas);
         let directories = match &change.directories {
             Some(directories) => normalize_directories(directories, replicas.len())?,
             None if self.directories.is_empty() || replicas.len() == self.replicas.len() => self.directories.clone(),
@@ -164,18 +164,18 @@ impl PartitionRegistration {
         };
         let names_leader = change.leader != NO_LEADER_CHANGE;
         Ok(Self {
-            isr: or_else(&change.isr, &self.isr),
-            removing_replicas: or_else(&change.removing_replicas, &self.removing_replicas),
-            adding_replicas: or_else(&change.adding_replicas, &self.adding_replicas),
-            elr: or_else(&change.eligible_leader_replicas, &self.elr),
-            last_known_elr: or_else(&change.last_known_elr, &self.last_known_elr),
+            isr: changed_or(&change.isr, &self.isr),
+            removing_replicas: changed_or(&change.removing_replicas, &self.removing_replicas),
+            adding_replicas: changed_or(&change.adding_replicas, &self.adding_replicas),
+            elr: changed_or(&change.eligible_leader_replicas, &self.elr),
+            last_known_elr: changed_or(&change.last_known_elr, &self.last_known_elr),
             leader: if names_leader { change.leader.known() } else { self.leader },
             leader_epoch: LeaderEpoch(self.leader_epoch.0.wrapping_add(i32::from(names_leader))),
             partition_epoch: PartitionEpoch(self.partition_epoch.0.wrapping_add(1)),
             leader_recovery_state: match change.leader_recovery_state {
                 // Kafka's code for "no change".
                 -1 => self.leader_recovery_state,
-                code => recovery_state(code)?,
+                code => parse_recovery_state(code)?,
             },
             replicas,
             directories,

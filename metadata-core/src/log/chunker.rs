@@ -30,11 +30,18 @@ pub struct AppendChunker {
     is_packed: bool,
     records: Vec<VersionedRecord>,
     bytes: usize,
-    /// How many records, and how many bytes, come before the group that the last record belongs to.
-    current_group_start: (usize, usize),
+    /// The start of the group that the last record belongs to.
+    current_group_start: CutPoint,
     /// The last change of a credential, and how many records there are up to it.
     last_credential_change: Option<(CredentialChange, usize)>,
     scratch: Vec<u8>,
+}
+
+/// A place in the gathered records, given by how many records and how many bytes come before it.
+#[derive(Debug, Clone, Copy, Default)]
+struct CutPoint {
+    records: usize,
+    bytes: usize,
 }
 
 impl AppendChunker {
@@ -44,17 +51,17 @@ impl AppendChunker {
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.
     pub fn split_into_appends(records: Vec<VersionedRecord>) -> Result<Vec<Vec<VersionedRecord>>, Error> {
-        let mut gathered = Self { is_packed: true, ..Self::default() };
+        let mut chunker = Self { is_packed: true, ..Self::default() };
         let mut appends = Vec::new();
         for record in records {
             let name = record.record.name();
-            let full = gathered.add(record).map_err(|error| {
+            let full = chunker.add(record).map_err(|error| {
                 Error::not_applied(ErrorKind::Invalid, format!("a {name} can't be written into the log"))
                     .with_source(error)
             })?;
             appends.extend(full);
         }
-        let rest = gathered.take();
+        let rest = chunker.take();
         if !rest.is_empty() {
             appends.push(rest);
         }
@@ -70,7 +77,7 @@ impl AppendChunker {
         record.encode(&mut self.scratch)?;
         let bytes = self.scratch.len();
         if !self.records.last().is_some_and(|last| is_same_group(&record.record, &last.record)) {
-            self.current_group_start = (self.records.len(), self.bytes);
+            self.current_group_start = CutPoint { records: self.records.len(), bytes: self.bytes };
         }
 
         let would_exceed = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
@@ -78,12 +85,13 @@ impl AppendChunker {
         let earlier = self.last_credential_change.map(|(earlier, _)| earlier);
         let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
         let is_full = would_exceed(RECORDS_PER_BATCH_MAX - reserved, GROUP_BYTES_MAX);
-        let has_enough = is_full || !self.is_packed && would_exceed(RECORDS_PER_APPEND, BYTES_PER_APPEND);
+        let has_enough = is_full || (!self.is_packed && would_exceed(RECORDS_PER_APPEND, BYTES_PER_APPEND));
         let mixes_credential_changes = change.is_some() && earlier.is_some() && change != earlier;
+
         // Prefer to cut before the current group. A group is only split if it alone reaches the log's limits.
         let finished = if mixes_credential_changes {
             Some(self.take())
-        } else if self.current_group_start.0 > 0 && has_enough {
+        } else if self.current_group_start.records > 0 && has_enough {
             Some(self.take_first(self.current_group_start))
         } else if !self.records.is_empty() && is_full {
             Some(self.take())
@@ -99,14 +107,14 @@ impl AppendChunker {
 
     /// The remaining records, to be appended last; empty if there are none.
     pub fn take(&mut self) -> Vec<VersionedRecord> {
-        self.take_first((self.records.len(), self.bytes))
+        self.take_first(CutPoint { records: self.records.len(), bytes: self.bytes })
     }
 
     /// Removes and returns the first `records` records, which take `bytes` bytes.
-    fn take_first(&mut self, (records, bytes): (usize, usize)) -> Vec<VersionedRecord> {
+    fn take_first(&mut self, CutPoint { records, bytes }: CutPoint) -> Vec<VersionedRecord> {
         let rest = self.records.split_off(records.min(self.records.len()));
         self.bytes -= bytes;
-        self.current_group_start = (0, 0);
+        self.current_group_start = CutPoint::default();
         self.last_credential_change = self
             .last_credential_change
             .filter(|(_, up_to)| *up_to > records)

@@ -66,6 +66,7 @@ fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Resul
             _ => {}
         }
     }
+
     let (is_valid, rule) = match txn {
         TransactionPart::None => (begins == ends, "a batch outside any transaction has Begin and End or neither"),
         TransactionPart::Begin => (begins && !ends, "a batch that opens a transaction has a Begin and no End"),

@@ -50,15 +50,15 @@ impl MetadataVersionRange {
 
 impl fmt::Display for MetadataVersionRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let level = |f: &mut fmt::Formatter<'_>, level| match MetadataVersion::from_level(level) {
+        let write_level = |f: &mut fmt::Formatter<'_>, level| match MetadataVersion::from_level(level) {
             Some(version) => write!(f, "{version}"),
             None if level < MetadataVersion::LOWEST.level() => write!(f, "older than {}", MetadataVersion::LOWEST),
             None => write!(f, "level {level}"),
         };
-        level(f, self.min)?;
+        write_level(f, self.min)?;
         if self.min != self.max {
             f.write_str(" to ")?;
-            level(f, self.max)?;
+            write_level(f, self.max)?;
         }
         Ok(())
     }

@@ -111,12 +111,12 @@ impl PeerSummary {
         Self { flags: PeerFlags::Mixed, disagreeing }
     }
 
-    /// One sentence for each controller that disagrees about the flag, and one about the consequence. `own` is this
-    /// controller's own flag, and `copied` is whether the copy is complete. After the copy, the own flag is mentioned
-    /// only if it is missing, because an operator may finalize with the flag set.
-    pub(crate) fn disagreement(&self, own: bool, copied: bool) -> Vec<String> {
+    /// One sentence for each controller that disagrees about the flag, and one about the consequence. `is_copied` is
+    /// whether the copy is complete. After the copy, this controller's own flag is mentioned only if it is missing,
+    /// because an operator may finalize with the flag set.
+    pub(crate) fn disagreement(&self, has_own_flag: bool, is_copied: bool) -> Vec<String> {
         let flag = "zookeeper.metadata.migration.enable";
-        let ours = match (own, copied) {
+        let consequence = match (has_own_flag, is_copied) {
             (true, true) => None,
             (false, true) => Some(format!(
                 "this controller lacks {flag}: once no controller has it, the migration is finalized automatically"
@@ -128,43 +128,45 @@ impl PeerSummary {
                 Some(format!("this controller lacks {flag}, and a migration starts once every controller has it"))
             }
         };
-        self.disagreeing.iter().cloned().chain(ours).collect()
+        self.disagreeing.iter().cloned().chain(consequence).collect()
     }
 
-    /// Summarizes what the voters announce. `voters` may contain this controller, but its flag is taken from `own`. If
-    /// `own` is set, the other voters must pass all rules of [`unready_controllers`], not just have the flag, because
-    /// each of them must be able to continue the migration as the next leader.
+    /// Summarizes what the voters announce. `voters` may contain this controller, but its flag is taken from
+    /// `has_own_flag`. If that is set, the other voters must pass all rules of [`unready_controllers`], not just have
+    /// the flag, because each of them must be able to continue the migration as the next leader.
     pub(crate) fn of(
         voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
         expected: &ControllerExpectations,
-        own: bool,
+        has_own_flag: bool,
     ) -> Self {
         // Whether every other voter has announced this value of the flag. An empty list of voters proves nothing,
         // although Kafka takes it for agreement.
-        let enabled = |flag| {
+        let all_others_announce = |flag| {
             let mut others = voters.iter().filter(|(id, _)| **id != expected.id).map(|(_, announced)| announced);
             !voters.is_empty()
                 && others
                     .all(|announced| announced.as_ref().is_some_and(|announced| announced.migration_enabled == flag))
         };
-        let mut out_of_reach = false;
-        let disagreeing: Vec<String> = if own {
+
+        let mut are_only_out_of_reach = false;
+        let disagreeing: Vec<String> = if has_own_flag {
             use UnreadyControllerReason::{NoVoter, NotAnnounced, ZooKeeperOutOfReach};
             let mut unready = unready_controllers(voters, expected);
             unready.retain(|controller| controller.id != expected.id || controller.reason == NoVoter);
-            out_of_reach =
+            are_only_out_of_reach =
                 unready.iter().all(|controller| matches!(controller.reason, NotAnnounced | ZooKeeperOutOfReach));
             unready.iter().map(ToString::to_string).collect()
         } else {
             let others = voters.iter().filter(|(id, _)| **id != expected.id);
             others.filter_map(|(id, announced)| disagreement_about_leaving(*id, announced.as_ref())).collect()
         };
-        let flags = match own {
+
+        let flags = match has_own_flag {
             true if disagreeing.is_empty() => PeerFlags::Everywhere,
-            true if out_of_reach => PeerFlags::OutOfReach,
-            true if voters.len() > 1 && enabled(false) => PeerFlags::Nowhere,
-            false if enabled(false) => PeerFlags::Nowhere,
-            false if enabled(true) => PeerFlags::Everywhere,
+            true if are_only_out_of_reach => PeerFlags::OutOfReach,
+            true if voters.len() > 1 && all_others_announce(false) => PeerFlags::Nowhere,
+            false if all_others_announce(false) => PeerFlags::Nowhere,
+            false if all_others_announce(true) => PeerFlags::Everywhere,
             _ => PeerFlags::Mixed,
         };
         Self { flags, disagreeing }
@@ -185,10 +187,10 @@ fn disagreement_about_leaving(id: NodeId, announcement: Option<&ControllerAnnoun
 impl LogFinding {
     /// Judges an image at the log's end.
     pub(crate) fn of(image: &MetadataImage) -> Self {
-        let free = image.is_free_of_cluster_metadata();
+        let has_no_metadata = image.is_free_of_cluster_metadata();
         match image.zk_migration_state() {
-            _ if free && image.features().metadata_version().is_none() => Self::Empty,
-            ZkMigrationState::PreMigration if free => Self::Pre,
+            _ if has_no_metadata && image.features().metadata_version().is_none() => Self::Empty,
+            ZkMigrationState::PreMigration if has_no_metadata => Self::Pre,
             ZkMigrationState::PreMigration => Self::PreFilled,
             ZkMigrationState::Migration => Self::Migration,
             ZkMigrationState::PostMigration => Self::Post,

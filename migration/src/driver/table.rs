@@ -163,9 +163,9 @@ pub(crate) const TRANSITIONS: &[StateTransition] = &[
 /// The row for an event in a state, if there is one. A row for the state itself takes precedence over a row for any
 /// state.
 pub(crate) fn transition(state: DriverState, event: EventKind) -> Option<&'static StateTransition> {
-    let fits =
+    let find_row =
         |wanted: Option<DriverState>| TRANSITIONS.iter().find(move |row| row.state == wanted && row.event == event);
-    fits(Some(state)).or_else(|| fits(None))
+    find_row(Some(state)).or_else(|| find_row(None))
 }
 
 /// The table as `docs/design/driver.md` prints it.

@@ -22,7 +22,7 @@ pub enum GateError {
     #[error(
         "{} writes wait for ZooKeeper: {}, and at most {budget} are allowed; this one waited {waited_ms} ms, and the \
          gate has been closed for {closed_ms} ms; check the status for the reason, then try again",
-        class.name(), behind(*reason)
+        class.name(), describe_lag(*reason)
     )]
     TimedOut {
         /// The class of the write.
@@ -39,7 +39,7 @@ pub enum GateError {
 }
 
 /// Describes ZooKeeper's lag, for the message of [`GateError::TimedOut`].
-fn behind(reason: WaitReason) -> String {
+fn describe_lag(reason: WaitReason) -> String {
     match reason {
         WaitReason::OverBudget(lag) => format!("it is {lag} behind"),
         WaitReason::LagUnknown => "its lag is unknown".to_owned(),

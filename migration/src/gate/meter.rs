@@ -40,7 +40,7 @@ impl LagMeter {
         while self.marks.front().is_some_and(|(end, _)| *end <= store_end) {
             self.marks.pop_front();
         }
-        let oldest = self.marks.front().map_or(now, |(_, seen)| *seen);
+        let oldest = self.marks.front().map_or(now, |(_, first_seen_at)| *first_seen_at);
         let records = u64::try_from(log_end.0.saturating_sub(store_end.0)).unwrap_or(0);
         Some(StoreLag { records, ms: millis(now.saturating_sub(oldest)) })
     }
@@ -54,7 +54,7 @@ impl LagMeter {
         let full = self.marks.len() >= MARKS_MAX;
         match self.marks.back_mut() {
             Some((end, _)) if *end >= log_end => {}
-            Some((end, seen)) if full || now.saturating_sub(*seen) < MARKS_APART => *end = log_end,
+            Some((end, first_seen_at)) if full || now.saturating_sub(*first_seen_at) < MARKS_APART => *end = log_end,
             _ => self.marks.push_back((log_end, now)),
         }
     }
@@ -76,7 +76,7 @@ struct ClosedPeriod {
     since: Duration,
     worst: StoreLag,
     /// Whether this closing has been reported.
-    raised: bool,
+    is_reported: bool,
 }
 
 /// A change of the alarm, to be logged.
@@ -96,34 +96,39 @@ impl LagAlarm {
         self.closed.map(|closed| closed.since)
     }
 
-    /// Takes an observation, and returns what must be logged, if anything. `waits` is whether any write is waiting.
+    /// Takes an observation, and returns what must be logged, if anything.
     ///
     /// An unknown lag is normal: a follower never knows ZooKeeper's position, and a new leader does not know it for a
     /// moment either. So it is reported only if a write is waiting, and only after `budget.lag_ms_max`.
     pub(super) fn observe(
         &mut self,
-        seen: GateObservation,
+        observation: GateObservation,
         budget: DivergenceBudget,
-        waits: bool,
+        has_waiting_writes: bool,
         now: Duration,
     ) -> Option<AlarmEvent> {
-        let GateDecision::Wait(reason) = admission(seen, WriteClass::Administrative, budget) else {
-            let closed = self.closed.take().filter(|closed| closed.raised)?;
+        let GateDecision::Wait(reason) = admission(observation, WriteClass::Administrative, budget) else {
+            let closed = self.closed.take().filter(|closed| closed.is_reported)?;
             return Some(AlarmEvent::Reopened { after: now.saturating_sub(closed.since), worst: closed.worst });
         };
-        let closed = self.closed.get_or_insert(ClosedPeriod { since: now, worst: StoreLag::default(), raised: false });
-        let lag = seen.lag.unwrap_or_default();
+
+        let closed =
+            self.closed.get_or_insert(ClosedPeriod { since: now, worst: StoreLag::default(), is_reported: false });
+        let lag = observation.lag.unwrap_or_default();
         closed.worst = StoreLag { records: closed.worst.records.max(lag.records), ms: closed.worst.ms.max(lag.ms) };
+
         let lasted = now.saturating_sub(closed.since);
         let event = match reason {
             WaitReason::OverBudget(lag) => AlarmEvent::Exceeded(lag),
-            WaitReason::LagUnknown if waits && millis(lasted) > budget.lag_ms_max => AlarmEvent::LagUnknown(lasted),
+            WaitReason::LagUnknown if has_waiting_writes && millis(lasted) > budget.lag_ms_max => {
+                AlarmEvent::LagUnknown(lasted)
+            }
             WaitReason::LagUnknown => return None,
         };
-        if closed.raised {
+        if closed.is_reported {
             return None;
         }
-        closed.raised = true;
+        closed.is_reported = true;
         Some(event)
     }
 }

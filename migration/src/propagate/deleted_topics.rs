@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use super::channel::RequestReceiver;
 use super::plan::{in_zookeeper_mode, is_running};
-use super::stray_replicas::{ListingError, StrayReplicas};
+use super::stray_replicas::{ListingError, MissedTopics, StrayReplicas};
 
 /// How many deleted names are remembered. Beyond that the older half is forgotten, and brokers that have not answered
 /// those deletions are asked which topics they have.
@@ -135,12 +135,12 @@ impl DeletionState {
     /// See [`DeletedTopics::follow`].
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
-        if !is_migrating(image) {
+        if is_migrating(image) {
+            self.hosts.extend(image.topics().tally().brokers());
+        } else {
             self.strays = StrayReplicas::default();
             self.has_gap = false;
             self.hosts = BTreeSet::new();
-        } else {
-            self.hosts.extend(image.topics().tally().brokers());
         }
         if !is_migrating(image) || !is_migrating(&before) {
             self.by_name.clear();
@@ -151,20 +151,21 @@ impl DeletionState {
         // A broker that has been down since the takeover is not registered, so `note_gap` has not seen it.
         let is_new = |id: &NodeId| self.has_gap && before.cluster().broker(*id).is_none();
         for id in list_zookeeper_mode_brokers(image).filter(is_new).collect::<Vec<_>>() {
-            self.strays.suspect(id, image.position().end_offset, true);
+            self.strays.suspect(id, image.position().end_offset, MissedTopics::Unknown);
         }
 
         self.record_deletions(&before, image);
         if self.by_name.len() > NAMES_MAX {
             self.forget_older_half();
         }
+
         if let Some(until) = unsent_until
             && unsent_until > self.unsent_until
         {
             // Brokers that have not answered the last of the deletions that are no longer sent may keep its replicas.
             let deletions = self.by_name.values().map(|deletion| deletion.end_offset);
             if let Some(last) = deletions.filter(|end| *end <= until && Some(*end) > self.unsent_until).max() {
-                self.suspect_brokers_behind(last, false);
+                self.suspect_brokers_behind(last, MissedTopics::Known);
             }
             self.unsent_until = unsent_until;
         }
@@ -191,13 +192,13 @@ impl DeletionState {
         let median = *ends.select_nth_unstable(NAMES_MAX / 2).1;
         self.by_name.retain(|_, deletion| deletion.end_offset >= median);
         self.has_gap = true;
-        self.suspect_brokers_behind(median, true);
+        self.suspect_brokers_behind(median, MissedTopics::Unknown);
     }
 
     /// Marks the brokers that have not answered up to `end_offset` as possibly having stray replicas.
-    fn suspect_brokers_behind(&mut self, end_offset: Offset, has_unknown_topics: bool) {
+    fn suspect_brokers_behind(&mut self, end_offset: Offset, missed_topics: MissedTopics) {
         for broker in self.list_brokers_behind(end_offset).collect::<Vec<_>>() {
-            self.strays.suspect(broker, end_offset, has_unknown_topics);
+            self.strays.suspect(broker, end_offset, missed_topics);
         }
     }
 
@@ -223,7 +224,7 @@ impl DeletionState {
             return Vec::new();
         }
         in_zookeeper_mode(&self.last_image, listener)
-            .filter_map(|(to, _)| due.get(&to.id).map(|until| (to, *until)))
+            .filter_map(|(receiver, _)| due.get(&receiver.id).map(|until| (receiver, *until)))
             .collect()
     }
 
@@ -278,7 +279,7 @@ impl DeletedTopics {
         self.0.send_modify(|state| {
             state.has_gap = true;
             for id in list_zookeeper_mode_brokers(image) {
-                state.strays.suspect(id, image.position().end_offset, true);
+                state.strays.suspect(id, image.position().end_offset, MissedTopics::Unknown);
             }
         });
     }
@@ -290,13 +291,13 @@ impl DeletedTopics {
         listener: &str,
         asked: &[(RequestReceiver, Offset)],
     ) -> Vec<(RequestReceiver, Offset)> {
-        let mut due = Vec::new();
-        let has_news = |state: &DeletionState| {
-            due = state.list_suspects(listener);
-            due.iter().any(|suspect| !asked.contains(suspect))
+        let mut suspects = Vec::new();
+        let has_new_suspect = |state: &DeletionState| {
+            suspects = state.list_suspects(listener);
+            suspects.iter().any(|suspect| !asked.contains(suspect))
         };
-        _ = self.0.subscribe().wait_for(has_news).await;
-        due
+        _ = self.0.subscribe().wait_for(has_new_suspect).await;
+        suspects
     }
 
     /// Takes the topics that a broker of [`Self::wait_for_suspects`] has, or why it has not listed them.
@@ -312,14 +313,14 @@ impl DeletedTopics {
     /// Records for each broker the offset (exclusive) up to which it has answered.
     pub(crate) fn confirm(&self, answers: impl IntoIterator<Item = (NodeId, Offset)>) {
         self.0.send_if_modified(|DeletionState { answered, .. }| {
-            let mut is_news = false;
+            let mut has_changed = false;
             for (id, end_offset) in answers {
                 if answered.get(&id).is_none_or(|known| *known < end_offset) {
                     answered.insert(id, end_offset);
-                    is_news = true;
+                    has_changed = true;
                 }
             }
-            is_news
+            has_changed
         });
     }
 

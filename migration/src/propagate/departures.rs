@@ -117,10 +117,14 @@ impl ReplicaDepartures {
     pub(crate) fn follow(&mut self, image: &MetadataImage) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
         self.came_or_went.extend(started_or_stopped(&before, image));
+
         let is_in_dual_write = |image: &MetadataImage| image.zk_migration_state() == ZkMigrationState::Migration;
-        if before.position().epoch < image.position().epoch || is_in_dual_write(image) && !is_in_dual_write(&before) {
+        let has_new_leader = before.position().epoch < image.position().epoch;
+        let has_finished_copy = is_in_dual_write(image) && !is_in_dual_write(&before);
+        if has_new_leader || has_finished_copy {
             self.served_by_predecessor = before.cluster().brokers().map(|(id, broker)| (id, broker.epoch)).collect();
         }
+
         if image.position().end_offset < before.position().end_offset {
             // Such a step never occurs in one log. Whatever this image is, it is no evidence of deletions.
             self.partitions.clear();
@@ -174,6 +178,7 @@ impl ReplicaDepartures {
             }
             let current = topics.partition(key.topic_id, key.partition);
             let in_baseline = baseline.and_then(|image| image.topics().partition(key.topic_id, key.partition));
+            // The partition that has this topic name and number now, which may belong to a new topic.
             let namesake = topics.id(name).map(|topic_id| TopicPartition { topic_id, ..*key });
             let namesake = namesake.and_then(|key| Some((key, topics.partition(key.topic_id, key.partition)?)));
             if namesake.is_none() && in_baseline.is_none() {
@@ -198,8 +203,8 @@ impl ReplicaDepartures {
             let partition = key.partition;
             let replicas = replicas.clone();
             let partition = UpdateMetadataPartition::Deleted { partition, replicas, offline_replicas: Vec::new() };
-            // A broker takes the id that comes with a name for the id of the topic, but another topic may have that
-            // name by now.
+            // A broker stores the id in this request as the current id of the name. So if a new topic has that name by
+            // now, the request must carry the new topic's id.
             push_partition(&mut changes.deleted, name, topics.id(name).unwrap_or(key.topic_id), partition);
         }
         for ((id, key), (name, leader_epoch)) in stopped {

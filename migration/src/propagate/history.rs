@@ -26,7 +26,7 @@ pub(crate) async fn follow_history(
         deleted_topics.note_gap(image);
     }
     if is_migrating(image)
-        && !is_own_step(log, departures.last_image(), image).await
+        && !has_written_all_between(log, departures.last_image(), image).await
         && let Err(error) = replay_deletions(log, image, departures, deleted_topics).await
     {
         tracing::warn!(error = crate::failure::chain(&error), "the log could not be searched for deleted topics");
@@ -44,9 +44,9 @@ fn follow_image(image: &MetadataImage, departures: &mut ReplicaDepartures, delet
 
 /// Whether this controller has written all records between the two images, as it does with the copy. No other controller has sent
 /// brokers anything meanwhile, so the difference between the images is all that matters.
-async fn is_own_step(log: &dyn MetadataLog, seen: &MetadataImage, image: &MetadataImage) -> bool {
+async fn has_written_all_between(log: &dyn MetadataLog, earlier: &MetadataImage, image: &MetadataImage) -> bool {
     let epoch = image.position().epoch;
-    if seen.position().epoch != epoch {
+    if earlier.position().epoch != epoch {
         return false;
     }
     log.wait_for_leadership(None).await.is_ok_and(|leadership| leadership.active && leadership.epoch == epoch)
@@ -59,18 +59,18 @@ async fn replay_deletions(
     departures: &mut ReplicaDepartures,
     deleted_topics: &DeletedTopics,
 ) -> Result<()> {
-    let mut first = departures.last_image().clone();
+    let mut start_image = departures.last_image().clone();
     let end = image.position().end_offset;
-    if first.position().end_offset == Offset::ZERO {
-        first = read_older_image(log, end).await?.unwrap_or_else(|| image.clone());
-        if is_migrating(&first) {
+    if start_image.position().end_offset == Offset::ZERO {
+        start_image = read_older_image(log, end).await?.unwrap_or_else(|| image.clone());
+        if is_migrating(&start_image) {
             deleted_topics.note_gap(image);
         }
     }
 
     let is_deletion = |batch: &LogBatch| batch.records.iter().any(|versioned| may_remove_replicas(&versioned.record));
     let mut last_deletion = None;
-    visit_batches(log, first.position().end_offset, end, |batch| {
+    visit_batches(log, start_image.position().end_offset, end, |batch| {
         if is_deletion(batch) {
             last_deletion = Some(batch.end_offset);
         }
@@ -79,8 +79,8 @@ async fn replay_deletions(
     .await?;
     let Some(last_deletion) = last_deletion else { return Ok(()) };
 
-    let mut loader = ImageLoader::new(first.clone());
-    follow_image(&first, departures, deleted_topics);
+    let mut loader = ImageLoader::new(start_image.clone());
+    follow_image(&start_image, departures, deleted_topics);
     visit_batches(log, loader.replayed_end(), last_deletion, |batch| {
         replay(&mut loader, batch)?;
         follow_image(loader.image(), departures, deleted_topics);

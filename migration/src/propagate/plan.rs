@@ -22,7 +22,10 @@ pub(super) type StatesByBroker<P> = BTreeMap<NodeId, Vec<TopicStates<P>>>;
 
 /// The brokers that requests are sent to: registered, migrating, not fenced. A KRaft broker reads the log itself.
 pub(super) fn receivers(image: &MetadataImage, listener: &str) -> BTreeMap<NodeId, RequestReceiver> {
-    in_zookeeper_mode(image, listener).filter(|(_, broker)| !broker.fenced).map(|(to, _)| (to.id, to)).collect()
+    in_zookeeper_mode(image, listener)
+        .filter(|(_, broker)| !broker.fenced)
+        .map(|(receiver, _)| (receiver.id, receiver))
+        .collect()
 }
 
 /// The brokers in ZooKeeper mode, fenced or not: before the copy all are fenced.
@@ -47,8 +50,8 @@ pub(crate) fn in_zookeeper_mode<'a>(
     })
 }
 
-/// Whether ZooKeeper's controller would take this broker for live. Clients must not try the others, and must see their
-/// replicas as offline.
+/// Whether a controller in ZooKeeper mode would consider this broker alive. Clients must not try a broker that is not,
+/// and must see its replicas as offline.
 pub(crate) fn is_running(image: &MetadataImage, id: NodeId) -> bool {
     // A broker with migration settings is fenced from the copy until its next heartbeat, and goes on leading.
     image.cluster().broker(id).is_some_and(|broker| !broker.fenced || image.topics().tally().leader_count(id) > 0)
@@ -82,8 +85,9 @@ pub(super) fn live_brokers_with_controller(
     let mut endpoints: BTreeMap<_, _> =
         deputies.map(|(name, (_, endpoint))| (name.to_owned(), endpoint.clone())).collect();
     endpoints.extend(relay_endpoints.iter().map(|(listener, endpoint)| (listener.clone(), endpoint.clone())));
-    // A broker that creates a topic takes the controller for another broker, and refuses if only some of them have a
-    // rack.
+
+    // A broker that creates a topic counts the controller as one of the brokers, and refuses if only some of them have
+    // a rack. So if all brokers have a rack, the controller gets that of the first.
     let racks = image.cluster().brokers().map(|(_, broker)| broker.rack.clone());
     let rack = racks.collect::<Option<Vec<_>>>().and_then(|racks| racks.into_iter().next());
     let controller_as_broker = LiveBroker { id: controller, endpoints, rack };
@@ -197,8 +201,9 @@ impl IncrementalUpdate {
         for (id, stopped) in came_and_went.stopped {
             self.stopped.entry(id).or_default().extend(stopped);
         }
-        // If a broker takes a replica for a new one, but its data is in a log directory that has failed, it creates an
-        // empty one.
+
+        // No replica is marked as new, because the broker may have it already, in a log directory that has failed. It
+        // would then create an empty replica in another directory.
         for topic in self.replicas.values_mut().flatten() {
             for partition in &mut topic.partitions {
                 partition.is_new = false;
@@ -323,7 +328,7 @@ pub(super) fn build_incremental_update(
     let difference = ImageDifference::between(before, after, came_or_went);
     let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
     let live_brokers_changed = !live_brokers(before).eq(live_brokers(after))
-        || sees_deputies && deputy_by_listener(before) != deputy_by_listener(after);
+        || (sees_deputies && deputy_by_listener(before) != deputy_by_listener(after));
     let mut changes = IncrementalUpdate { live_brokers_changed, ..IncrementalUpdate::default() };
 
     let mut stopped: BTreeMap<NodeId, StoppedReplicas<'_>> = BTreeMap::new();

@@ -70,8 +70,8 @@ enum ReceiverState {
 /// Brokers whose last requests covered the same image.
 struct ReceiverGroup {
     sent_image: MetadataImage,
-    /// See [`MetadataPropagator::unsure`].
-    unsure: bool,
+    /// See [`MetadataPropagator::may_be_ahead`].
+    may_be_ahead: bool,
     brokers: BTreeSet<NodeId>,
 }
 
@@ -94,7 +94,7 @@ pub struct MetadataPropagator {
     inherited_progress: Option<InheritedProgress>,
     /// Brokers that an earlier controller may have sent more than it announced. A broker stays in this set until this
     /// controller has queued its first update, or found that it needs none.
-    unsure: BTreeSet<NodeId>,
+    may_be_ahead: BTreeSet<NodeId>,
     /// For each broker that has reported failed log directories: its process, and the number of failures when a full
     /// update was last scheduled for that reason.
     log_dir_failures: BTreeMap<NodeId, (BrokerIncarnation, u32)>,
@@ -112,7 +112,7 @@ impl MetadataPropagator {
             brokers: BTreeMap::new(),
             departures: ReplicaDepartures::default(),
             inherited_progress: Some(InheritedProgress::default()),
-            unsure: BTreeSet::new(),
+            may_be_ahead: BTreeSet::new(),
             log_dir_failures: BTreeMap::new(),
         }
     }
@@ -180,11 +180,11 @@ impl MetadataPropagator {
             if let Some((known, ReceiverState::Sent(sent_image))) = self.brokers.get(&receiver.id)
                 && known == receiver
             {
-                let unsure = self.unsure.contains(&receiver.id);
-                let group = groups.entry((sent_image.position().end_offset, unsure));
+                let may_be_ahead = self.may_be_ahead.contains(&receiver.id);
+                let group = groups.entry((sent_image.position().end_offset, may_be_ahead));
                 let group = group.or_insert_with(|| ReceiverGroup {
                     sent_image: sent_image.clone(),
-                    unsure,
+                    may_be_ahead,
                     brokers: BTreeSet::new(),
                 });
                 group.brokers.insert(receiver.id);
@@ -211,11 +211,12 @@ impl MetadataPropagator {
             if sent_image.is_none() && !self.departures.was_served_by_predecessor(&receiver) {
                 continue;
             }
-            let taken = sent_image.as_ref().map(|sent_image| sent_image.position().end_offset);
-            if taken.is_some() {
-                self.unsure.insert(id);
+
+            let accepted_offset = sent_image.as_ref().map(|sent_image| sent_image.position().end_offset);
+            if accepted_offset.is_some() {
+                self.may_be_ahead.insert(id);
             }
-            orders.push(ChannelOrder::Greet(receiver.clone(), builder.greeting(&receiver), taken));
+            orders.push(ChannelOrder::Greet(receiver.clone(), builder.greeting(&receiver), accepted_offset));
             let state = match sent_image {
                 Some(sent_image) => ReceiverState::Sent(sent_image),
                 None => ReceiverState::Greeted,
@@ -237,10 +238,11 @@ impl MetadataPropagator {
     fn plan_rest(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         let current_receivers = receivers(image, &self.listener);
         let groups = self.group_by_sent_image(&current_receivers);
-        let known: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
+        let incremental_ids: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
         let is_busy = |receiver| matches!(self.state_of(receiver), Some(ReceiverState::Busy(_)));
-        let unknown = current_receivers.values().filter(|receiver| !known.contains(&receiver.id) && !is_busy(receiver));
-        let unknown: BTreeSet<NodeId> = unknown.map(|receiver| receiver.id).collect();
+        let remaining =
+            current_receivers.values().filter(|receiver| !incremental_ids.contains(&receiver.id) && !is_busy(receiver));
+        let full_update_ids: BTreeSet<NodeId> = remaining.map(|receiver| receiver.id).collect();
 
         let mut orders = Vec::new();
         for (id, (_, state)) in self.brokers.iter_mut().filter(|(id, _)| !current_receivers.contains_key(id)) {
@@ -249,30 +251,34 @@ impl MetadataPropagator {
         }
         let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
 
-        for ReceiverGroup { sent_image, brokers, unsure } in groups {
+        for ReceiverGroup { sent_image, brokers, may_be_ahead } in groups {
             let of_group = || current_receivers.values().filter(|receiver| brokers.contains(&receiver.id));
-            let came_or_went = if unsure { &self.departures.came_or_went } else { &BTreeSet::new() };
+            let came_or_went = if may_be_ahead { &self.departures.came_or_went } else { &BTreeSet::new() };
             let mut changes = build_incremental_update(&sent_image, image, &current_receivers, came_or_went);
-            if unsure {
+            if may_be_ahead {
                 let of_group = of_group().map(|receiver| (receiver.id, receiver)).collect();
                 changes.merge_possibly_sent(self.departures.missed_by(&of_group, Some(&sent_image)));
             }
             orders.extend(builder.build_incremental_orders(changes, of_group()));
         }
 
-        if !unknown.is_empty() {
-            let everything = build_full_update(image, &unknown);
-            let unknown = || current_receivers.values().filter(|receiver| unknown.contains(&receiver.id));
+        if !full_update_ids.is_empty() {
+            let full_update = build_full_update(image, &full_update_ids);
+            let full_update_receivers =
+                || current_receivers.values().filter(|receiver| full_update_ids.contains(&receiver.id));
             // Only brokers without migration settings need explicit deletions. The others drop whatever a full request
             // does not list.
-            let keeps_all = unknown().filter(|receiver| receiver.mode == ControllerMode::ZooKeeper);
-            let keeps_all = keeps_all.map(|receiver| (receiver.id, receiver)).collect();
-            let missed = self.departures.missed_by(&keeps_all, None);
-            let everything = everything.without(&missed.replicas);
-            let mut missed = builder.build_missed_requests(missed, &keeps_all);
+            let without_migration_settings =
+                full_update_receivers().filter(|receiver| receiver.mode == ControllerMode::ZooKeeper);
+            let without_migration_settings =
+                without_migration_settings.map(|receiver| (receiver.id, receiver)).collect();
+            let missed = self.departures.missed_by(&without_migration_settings, None);
+            let full_update = full_update.without(&missed.replicas);
+            let mut missed = builder.build_missed_requests(missed, &without_migration_settings);
+
             let is_greeted =
                 |receiver: &RequestReceiver| matches!(self.state_of(receiver), Some(ReceiverState::Greeted));
-            for mut order in builder.build_full_orders(everything, is_greeted, unknown()) {
+            for mut order in builder.build_full_orders(full_update, is_greeted, full_update_receivers()) {
                 if let ChannelOrder::Send(id, requests) = &mut order
                     && let Some(missed_requests) = missed.remove(id)
                 {
@@ -286,7 +292,7 @@ impl MetadataPropagator {
         orders
     }
 
-    /// What this very registration of a broker was sent.
+    /// What this registration of a broker was sent; `None` if only an earlier registration of it is known.
     fn state_of(&self, receiver: &RequestReceiver) -> Option<&ReceiverState> {
         let (known, state) = self.brokers.get(&receiver.id)?;
         if known == receiver { Some(state) } else { None }
@@ -314,7 +320,7 @@ impl MetadataPropagator {
         for (id, (_, state)) in &mut self.brokers {
             if let ReceiverState::Sent(sent_image) = state {
                 *sent_image = image.clone();
-                self.unsure.remove(id);
+                self.may_be_ahead.remove(id);
             }
         }
         self.planned = image.clone();
@@ -326,7 +332,7 @@ impl MetadataPropagator {
             Some((_, ReceiverState::Closing)) => drop(self.brokers.remove(&id)),
             Some((_, state)) => {
                 *state = ReceiverState::Sent(self.planned.clone());
-                self.unsure.remove(&id);
+                self.may_be_ahead.remove(&id);
             }
             None => {}
         }
@@ -403,16 +409,16 @@ impl MetadataPropagator {
     /// failure.
     pub async fn propagate(&mut self, channel: &dyn BrokerChannel, image: &MetadataImage) -> Result<PropagationReport> {
         let mut report = PropagationReport::default();
-        let mut failed = None;
+        let mut first_error = None;
         let end = image.position().end_offset;
         for order in self.plan(image) {
             if let Err(error) = self.carry_out(channel, order, end, &mut report).await {
-                failed.get_or_insert(error);
+                first_error.get_or_insert(error);
             }
         }
         report.waiting = self.brokers.values().filter(|(_, state)| matches!(state, ReceiverState::Busy(_))).count();
         report.receivers = self.brokers.values().filter(|(_, state)| !matches!(state, ReceiverState::Closing)).count();
-        match failed {
+        match first_error {
             Some(error) => Err(error),
             None => Ok(report),
         }
@@ -492,9 +498,10 @@ impl<'a> RequestBuilder<'a> {
         image: &'a MetadataImage,
     ) -> Self {
         let live_brokers: Arc<[_]> = live_brokers(image).collect();
-        let with_controller = match relay_endpoints.is_empty() {
-            true => Arc::clone(&live_brokers),
-            false => live_brokers_with_controller(controller.id, image, relay_endpoints),
+        let with_controller = if relay_endpoints.is_empty() {
+            Arc::clone(&live_brokers)
+        } else {
+            live_brokers_with_controller(controller.id, image, relay_endpoints)
         };
         Self { controller, listener, image, live_brokers, with_controller }
     }
@@ -511,21 +518,21 @@ impl<'a> RequestBuilder<'a> {
         &self,
         everything: FullUpdate,
         is_greeted: impl Fn(&RequestReceiver) -> bool,
-        to: impl Iterator<Item = &'r RequestReceiver>,
+        receivers: impl Iterator<Item = &'r RequestReceiver>,
     ) -> Vec<ChannelOrder> {
         let FullUpdate { topics, mut replicas } = everything;
         let mut orders = Vec::new();
-        for receiver in to {
+        for receiver in receivers {
             let stamp = self.stamp(receiver);
             let update = self.build_update_metadata(stamp, RequestType::Full, Arc::clone(&topics));
             // A broker without replicas is sent an empty list, so that it drops its strays.
             let replicas = replicas.remove(&receiver.id).unwrap_or_default();
             // A new leader must know all partitions, or it drops a transaction's markers for the others.
-            let everything = vec![update, self.build_leader_and_isr(stamp, RequestType::Full, replicas)];
+            let requests = vec![update, self.build_leader_and_isr(stamp, RequestType::Full, replicas)];
             if !is_greeted(receiver) {
                 orders.push(ChannelOrder::Open(receiver.clone()));
             }
-            orders.push(ChannelOrder::Send(receiver.id, everything));
+            orders.push(ChannelOrder::Send(receiver.id, requests));
         }
         orders
     }
@@ -533,13 +540,13 @@ impl<'a> RequestBuilder<'a> {
     fn build_incremental_orders<'r>(
         &self,
         changes: IncrementalUpdate,
-        to: impl Iterator<Item = &'r RequestReceiver>,
+        receivers: impl Iterator<Item = &'r RequestReceiver>,
     ) -> Vec<ChannelOrder> {
         let IncrementalUpdate { live_brokers_changed, deleted, mut stopped, mut replicas, changed } = changes;
         let deleted: Arc<[_]> = deleted.into();
         let changed: Arc<[_]> = changed.into();
         let mut orders = Vec::new();
-        for receiver in to {
+        for receiver in receivers {
             let stamp = self.stamp(receiver);
             let mut requests = Vec::new();
             if live_brokers_changed || !deleted.is_empty() {
@@ -565,10 +572,10 @@ impl<'a> RequestBuilder<'a> {
     fn build_missed_requests(
         &self,
         changes: IncrementalUpdate,
-        to: &BTreeMap<NodeId, &RequestReceiver>,
+        receivers: &BTreeMap<NodeId, &RequestReceiver>,
     ) -> BTreeMap<NodeId, Vec<BrokerRequest>> {
         let mut by_broker = BTreeMap::new();
-        for order in self.build_incremental_orders(changes, to.values().copied()) {
+        for order in self.build_incremental_orders(changes, receivers.values().copied()) {
             if let ChannelOrder::Send(id, requests) = order {
                 by_broker.insert(id, requests);
             }

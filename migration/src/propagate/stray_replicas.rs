@@ -46,6 +46,13 @@ impl From<Error> for ListingError {
     }
 }
 
+/// Whether this controller knows which topics were removed by the deletions that a broker may have missed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MissedTopics {
+    Known,
+    Unknown,
+}
+
 /// The *suspects*: brokers that may have replicas of deleted topics, and will not be sent the deletion.
 #[derive(Debug, Default)]
 pub(super) struct StrayReplicas(BTreeMap<NodeId, BrokerInventory>);
@@ -64,7 +71,8 @@ struct BrokerInventory {
 impl StrayReplicas {
     /// Records that this broker may have missed deletions up to `until` (exclusive). What it has listed before no
     /// longer counts.
-    pub(super) fn suspect(&mut self, broker: NodeId, until: Offset, has_unknown_topics: bool) {
+    pub(super) fn suspect(&mut self, broker: NodeId, until: Offset, missed_topics: MissedTopics) {
+        let has_unknown_topics = missed_topics == MissedTopics::Unknown;
         let mut inventory = BrokerInventory { until, has_unknown_topics, strays: Err(ListingError::Pending) };
         if let Some(earlier) = self.0.remove(&broker)
             && earlier.strays.is_err()
@@ -102,6 +110,7 @@ impl StrayReplicas {
         let Some(inventory) = self.0.get_mut(&broker).filter(|inventory| inventory.until == until) else {
             return false;
         };
+
         let is_stray = |name: &String| match &inventory.strays {
             // After the first list, the set can only shrink: any topic that the broker got since then is known to us,
             // and so is its deletion.
@@ -110,9 +119,10 @@ impl StrayReplicas {
         };
         let strays = topics.map(|topics| topics.into_iter().filter(is_stray).collect::<BTreeSet<_>>());
         // A failure does not replace an earlier list.
-        if strays == inventory.strays || strays.is_err() && inventory.strays.is_ok() {
+        if strays == inventory.strays || (strays.is_err() && inventory.strays.is_ok()) {
             return false;
         }
+
         match &strays {
             Ok(names) if names.is_empty() => return self.0.remove(&broker).is_some(),
             Ok(names) => {
@@ -157,8 +167,8 @@ impl StrayReplicas {
 /// then.
 pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel: &dyn BrokerChannel, listener: &str) {
     loop {
-        let due = deleted_topics.wait_for_suspects(listener, &[]).await;
-        let asking = due.iter().map(async |(broker, until)| {
+        let suspects = deleted_topics.wait_for_suspects(listener, &[]).await;
+        let asking = suspects.iter().map(async |(broker, until)| {
             let topics = channel
                 .list_topics(broker)
                 .await
@@ -169,6 +179,6 @@ pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel:
             has_answered
         });
         let pause = if join_all(asking).await.contains(&false) { RETRY_PAUSE } else { REFRESH_PAUSE };
-        _ = tokio::time::timeout(pause, deleted_topics.wait_for_suspects(listener, &due)).await;
+        _ = tokio::time::timeout(pause, deleted_topics.wait_for_suspects(listener, &suspects)).await;
     }
 }

@@ -39,16 +39,21 @@ pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 /// What each running broker in ZooKeeper mode has listed, or why it has not.
 type BrokerInventories = BTreeMap<NodeId, Result<HostedTopics, ListingError>>;
 
-/// Returns the replicas that may be left. The second map has those of their brokers that are running but have not
-/// listed their topics, each with the reason.
-pub(super) async fn find_leftovers(
-    ports: &RollbackPorts,
-    handle: Option<&MigrationHandle>,
-) -> (LeftoverReplicas, BTreeMap<NodeId, String>) {
+/// The result of [`find_leftovers`].
+#[derive(Default)]
+pub(super) struct LeftoverFindings {
+    pub(super) leftover_replicas: LeftoverReplicas,
+    /// The brokers in `leftover_replicas` that are running but have not listed their topics, each with the reason.
+    pub(super) silent_brokers: BTreeMap<NodeId, String>,
+}
+
+/// Finds the replicas of deleted topics that brokers may still have.
+pub(super) async fn find_leftovers(ports: &RollbackPorts, handle: Option<&MigrationHandle>) -> LeftoverFindings {
     let log = &*ports.log;
     if !is_migrating(&log.image()) {
-        return Default::default();
+        return LeftoverFindings::default();
     }
+
     let serving = handle.filter(|handle| handle.channel.is_some());
     let deletions = match serving {
         Some(handle) => wait_for_answers(log, handle.deleted_topics()).await,
@@ -59,14 +64,15 @@ pub(super) async fn find_leftovers(
         None => read_deletions(log).await,
     };
     if deletions.names.is_empty() && !deletions.has_gap {
-        return Default::default();
+        return LeftoverFindings::default();
     }
+
     deletions.hosts.extend(ports.keeper.list_absent_brokers());
     let inventories = ask_brokers(serving, &log.image()).await;
-    let leftovers = list_leftovers(&deletions, &log.image(), &inventories);
+    let leftover_replicas = list_leftovers(&deletions, &log.image(), &inventories);
     let silent = inventories.into_iter().filter_map(|(id, hosted)| Some((id, hosted.err()?.to_string())));
-    let silent = silent.filter(|(id, _)| leftovers.contains_key(id)).collect();
-    (leftovers, silent)
+    let silent_brokers = silent.filter(|(id, _)| leftover_replicas.contains_key(id)).collect();
+    LeftoverFindings { leftover_replicas, silent_brokers }
 }
 
 /// Waits up to [`ANSWERED_WITHIN`] for the brokers to answer the deletions, and returns the deletions that the running
@@ -113,7 +119,7 @@ fn list_leftovers(
     let mut known = deletions.hosts.clone();
     known.extend(cluster.brokers().map(|(id, _)| id).chain(topics.tally().brokers()));
     let was_deleted =
-        |name: &String| deletions.names.contains(name) || deletions.has_gap && !name.starts_with(PROOF_TOPIC_PREFIX);
+        |name: &String| deletions.names.contains(name) || (deletions.has_gap && !name.starts_with(PROOF_TOPIC_PREFIX));
 
     let mut leftovers = LeftoverReplicas::new();
     for broker in known {

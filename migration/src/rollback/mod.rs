@@ -185,8 +185,8 @@ pub async fn roll_back(
     options: RollbackOptions,
 ) -> Result<RollbackOutcome> {
     ports.log.end().await?;
-    let before = ports.log.image().zk_migration_state();
-    if before != ZkMigrationState::Migration
+    let state_before = ports.log.image().zk_migration_state();
+    if state_before != ZkMigrationState::Migration
         && let Some(handle) = handle
     {
         // A rollback that will be refused must not stop anything.
@@ -195,11 +195,11 @@ pub async fn roll_back(
         ports.log.end().await?;
     }
     let image = ports.log.image();
-    if image.zk_migration_state() != before {
+    if image.zk_migration_state() != state_before {
         return Err(Error::not_applied(
             ErrorKind::Conflict,
             format!(
-                "the copy ended just now: the log went from {before} to {}; run the rollback again",
+                "the copy ended just now: the log went from {state_before} to {}; run the rollback again",
                 image.zk_migration_state()
             ),
         ));
@@ -207,7 +207,7 @@ pub async fn roll_back(
 
     let was_begun_before = ports.keeper.read_progress().await? != RollbackProgress::NotBegun;
     let may_leave_replicas = options.despite_brokers || was_begun_before;
-    let ReturnedRole { plan, held, wrote, leftover_replicas } =
+    let ReturnedRole { plan, pause, wrote, leftover_replicas } =
         return_role(ports, handle, options, &image, may_leave_replicas).await?;
 
     let returned_at = Instant::now();
@@ -215,7 +215,7 @@ pub async fn roll_back(
     if let Some(handle) = handle {
         stop(handle).await;
     }
-    drop(held);
+    drop(pause);
     Ok(RollbackOutcome {
         was_begun_before,
         leftover_replicas,
@@ -223,8 +223,8 @@ pub async fn roll_back(
     })
 }
 
-/// Makes a plan. While a migration runs, ZooKeeper may get records between reading the log and reading the
-/// marker. That does not mean that the log is behind, as long as it has grown.
+/// Makes a plan. While a migration runs, ZooKeeper may get records between the read of the log and the read of the
+/// marker, and then seems to be ahead of the log. So after that error the plan is made again if the log has grown.
 async fn plan_with_retries(
     ports: &RollbackPorts,
     image: &MetadataImage,
@@ -262,7 +262,7 @@ async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option
 struct ReturnedRole {
     plan: RollbackPlan,
     /// Pauses dual-write until the migration is stopped.
-    held: Option<DualWritePause>,
+    pause: Option<DualWritePause>,
     /// Whether this call wrote to ZooKeeper.
     wrote: bool,
     leftover_replicas: LeftoverReplicas,
@@ -277,16 +277,16 @@ async fn return_role(
     image: &MetadataImage,
     may_leave_replicas: bool,
 ) -> Result<ReturnedRole> {
-    // The last attempt, once any write may have been applied without our knowing.
+    // Once the outcome of any write is unknown, this has the plan and the error of the last write.
     let mut uncertain_write: Option<(RollbackPlan, Error)> = None;
     let mut leftover_replicas = LeftoverReplicas::new();
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
             sleep(PAUSE).await;
         }
-        let (plan, held) = match drain_and_plan(ports, handle, options, image).await {
+        let (plan, pause) = match drain_and_plan(ports, handle, options, image).await {
             Ok(planned) => planned,
-            // The outcome of the write is still unknown, and there is no answer yet.
+            // No new plan could be made yet, so the outcome of the last write is still unknown.
             Err(error) if uncertain_write.is_some() && error.kind() == ErrorKind::Unavailable => continue,
             Err(error) => {
                 // A previous attempt began the rollback, and certainly wrote nothing.
@@ -297,7 +297,7 @@ async fn return_role(
             }
         };
         if attempt == 0 && may_leave_replicas {
-            (leftover_replicas, _) = find_leftovers(ports, handle).await;
+            leftover_replicas = find_leftovers(ports, handle).await.leftover_replicas;
         }
         if !plan.has_writes() {
             // A write without an answer was applied, or everything was done before.
@@ -305,15 +305,15 @@ async fn return_role(
                 Some((tried, _)) => (tried, true),
                 None => (plan, false),
             };
-            return Ok(ReturnedRole { plan, held, wrote, leftover_replicas });
+            return Ok(ReturnedRole { plan, pause, wrote, leftover_replicas });
         }
 
         ports.keeper.begin(&plan).await?;
         let error = match ports.role.roll_back(&plan).await {
-            Ok(()) => return Ok(ReturnedRole { plan, held, wrote: true, leftover_replicas }),
+            Ok(()) => return Ok(ReturnedRole { plan, pause, wrote: true, leftover_replicas }),
             Err(error) => error,
         };
-        drop(held);
+        drop(pause);
         let may_have_happened = error.outcome() == WriteOutcome::Unknown || uncertain_write.is_some();
         if may_have_happened {
             uncertain_write = Some((plan, error));
@@ -348,10 +348,10 @@ async fn drain_and_plan(
     if !plan.must_drain(image.zk_migration_state()) {
         return Ok((plan, None));
     }
-    let held = pause_dual_write(ports, handle, options.drain_max).await?;
-    let plan = plan_with_retries(ports, &held.image, Some(held.image.position())).await?;
+    let pause = pause_dual_write(ports, handle, options.drain_max).await?;
+    let plan = plan_with_retries(ports, &pause.image, Some(pause.image.position())).await?;
     check_rollback(ports, Some(handle), &plan, options).await?;
-    Ok((plan, Some(held)))
+    Ok((plan, Some(pause)))
 }
 
 /// Pauses dual-write. If it is not running yet, this retries for up to `drain_max`.
@@ -363,24 +363,26 @@ async fn pause_dual_write(
     let began = Instant::now();
     let deadline = began + drain_max;
     loop {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let why_not = match timeout(left, handle.hold()).await {
-            Ok(Ok(held)) => return Ok(held),
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let failure = match timeout(time_left, handle.hold()).await {
+            Ok(Ok(pause)) => return Ok(pause),
             Ok(Err(error)) if error.kind() == ErrorKind::Unavailable => error.to_string(),
             Ok(Err(error)) => return Err(error),
             Err(_) => "dual-write did not pause in time".to_owned(),
         };
+
         // If the migration was finalized in the meantime, dual-write never comes back, and the plan returns that error.
         let image = ports.log.image();
         if image.zk_migration_state() == ZkMigrationState::PostMigration {
             plan_with_retries(ports, &image, None).await?;
         }
+
         let status = handle.watch().borrow().clone();
         let needs_operator = matches!(status.state, DriverState::Blocked | DriverState::ZkGoverned);
         if needs_operator || Instant::now() >= deadline {
             let reason = match status.reason {
                 Some(reason) => reason.to_string(),
-                None => why_not,
+                None => failure,
             };
             return Err(Error::not_applied(
                 ErrorKind::Unavailable,
@@ -409,14 +411,14 @@ async fn verify_election(
     ports: &RollbackPorts,
     plan: RollbackPlan,
     wrote: bool,
-    began: Instant,
+    returned_at: Instant,
     options: RollbackOptions,
 ) -> Result<RollbackOutcome> {
     loop {
-        let governance = ports.role.read_active_controller().await;
-        let waited = began.elapsed();
+        let active_controller = ports.role.read_active_controller().await;
+        let waited = returned_at.elapsed();
         let has_timed_out = waited >= options.election_max;
-        match governance {
+        match active_controller {
             Ok(current) if has_timed_out || current.brokers.is_empty() || current.controller.is_some() => {
                 let partition_epoch_max = ports.role.read_partition_epoch_max().await?;
                 return Ok(RollbackOutcome {

@@ -13,7 +13,7 @@ use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::rollback::{BrokerRestart, RollbackPlan, RollbackProgress};
 
 use super::RollbackPorts;
-use super::leftovers::{LeftoverReplicas, find_leftovers};
+use super::leftovers::{LeftoverFindings, LeftoverReplicas, find_leftovers};
 use crate::runner::MigrationHandle;
 
 /// How many topics a reason names for one broker.
@@ -50,20 +50,21 @@ impl RollbackObjections {
                  rollback; if only others are named then, roll back despite the brokers"
             ));
         }
-        if let Some(left) = join(&self.in_kraft_mode) {
+        if let Some(in_kraft_mode) = join(&self.in_kraft_mode) {
             reasons.push(format!(
-                "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
-                 wait until they run; if their processes have certainly ended, roll back despite the brokers"
+                "the brokers in KRaft mode ({in_kraft_mode}) would have no controller: first take them back to \
+                 ZooKeeper mode, and wait until they run; if their processes have certainly ended, roll back despite \
+                 the brokers"
             ));
         }
 
-        let keepers = self.leftover_replicas.iter().map(|(id, topics)| match topics.len() {
+        let brokers = self.leftover_replicas.iter().map(|(id, topics)| match topics.len() {
             0 => id.to_string(),
             count => format!("{id} ({})", abbreviate_list(topics, NAMED_MAX, count)),
         });
-        if let Some(keepers) = join(keepers) {
+        if let Some(brokers) = join(brokers) {
             reasons.push(format!(
-                "these brokers may still have replicas of deleted topics: {keepers}. A new topic with such a name would lose \
+                "these brokers may still have replicas of deleted topics: {brokers}. A new topic with such a name would lose \
                  messages there. Start the controllers and brokers that are down, and try again. If a broker stays down or is still \
                  named, stop it, and roll back despite the brokers; before it starts again, move the directories of partitions that \
                  ZooKeeper does not assign to it out of its log.dirs"
@@ -124,11 +125,13 @@ pub async fn find_objections(
             plan.restarts.iter().filter(|restart| restart.shares_older_isr).map(|restart| restart.id).collect();
         return Ok(RollbackObjections { unseen_restarts, ..RollbackObjections::default() });
     }
-    let (leftover_replicas, silent_brokers) = find_leftovers(ports, handle).await;
+
+    let LeftoverFindings { leftover_replicas, silent_brokers } = find_leftovers(ports, handle).await;
     let image = ports.log.image();
     let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
     let is_unseen = |restart: &&BrokerRestart| restart.shares_older_isr || is_unseen_by_log(restart, &image, &sessions);
     let unseen_restarts = plan.restarts.iter().filter(is_unseen).map(|restart| restart.id).collect();
+
     let mut in_kraft_mode = list_brokers_in_kraft_mode(&image);
     if !in_kraft_mode.is_empty() {
         let in_zookeeper = ports.role.read_active_controller().await?.brokers;

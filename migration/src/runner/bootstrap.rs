@@ -25,7 +25,7 @@ pub(super) async fn bootstrap(
     }
     let expected = log.end().await?.end_offset;
     let records = first_records(version, state);
-    // One append contains the whole transaction, so the log need not stage anything.
+    // One append contains the whole transaction, so the log never has an open one.
     log.append(AppendRequest { epoch: leadership.epoch, expected: Some(expected), txn: TransactionPart::None, records })
         .await
         .map(drop)

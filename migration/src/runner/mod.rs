@@ -55,6 +55,9 @@ use crate::status::MigrationStatus;
 use crate::store_answers::CopyCheck;
 use crate::wait_cause::{WaitCause, WaitReasons};
 
+/// How many requests may wait for the runner, and how many for the dual writer.
+const QUEUED_REQUESTS_MAX: usize = 8;
+
 /// The order under way.
 struct RunningOrder {
     epoch: Option<KRaftLeaderEpoch>,
@@ -78,7 +81,7 @@ struct PendingFinalization {
 
 /// Why the migration is to be finalized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum RequestOrigin {
+enum FinalizationOrigin {
     /// An operator requested it.
     Operator,
     /// No controller has the flag any more, which must still be so when the migration is finalized.
@@ -99,7 +102,7 @@ pub struct Migration {
     assessment: Option<ReadinessAssessment>,
     store_position: Option<Position>,
     sync: Option<metadata_core::store::SyncReport>,
-    to_writer: Option<mpsc::Sender<DualWriteRequest>>,
+    dual_writer_requests: Option<mpsc::Sender<DualWriteRequest>>,
     turns: mpsc::Sender<TurnRequest>,
     finalization_check: Option<Arc<dyn FinalizationCheck>>,
     finalizing: Option<PendingFinalization>,
@@ -107,7 +110,7 @@ pub struct Migration {
     zk_unreachable_since: Option<Instant>,
     /// When it was last checked whether to resign for that reason.
     last_resign_check: Option<Instant>,
-    /// The next attempt.
+    /// When the next attempt is due.
     retry: Option<EpochDeadline>,
     /// When the announced finalization is due.
     finalization_deadline: Option<EpochDeadline>,
@@ -135,7 +138,7 @@ struct RunnerInputs {
 impl Migration {
     pub(crate) fn new(ports: MigrationPorts, options: MigrationOptions) -> (Self, MigrationHandle) {
         let (stop_sender, stop) = watch::channel(false);
-        let (request_sender, requests) = mpsc::channel(8);
+        let (request_sender, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let (turn_sender, turns) = mpsc::channel(1);
         let since = Instant::now();
         let status = watch::Sender::new(MigrationStatus::first(&ports.log.image(), since));
@@ -208,7 +211,7 @@ impl Migration {
             assessment: None,
             store_position: None,
             sync: None,
-            to_writer: None,
+            dual_writer_requests: None,
             turns: turn_sender,
             finalization_check: ports.finalization_check,
             finalizing: None,
@@ -266,16 +269,16 @@ impl Migration {
                 () = wait_for_stop(&mut stop) => return Ok(()),
                 leader = log.wait_for_leadership(known_leader) => {
                     let leader = leader?;
-                    let news = detect_leadership_change(known_leader, leader);
+                    let change = detect_leadership_change(known_leader, leader);
                     known_leader = Some(leader);
-                    news
+                    change
                 }
                 (epoch, event, claim) = wait_for_order(&mut under_way) => {
                     under_way = None;
                     self.claim = claim;
                     Some(DriverAnswer { epoch, event })
                 }
-                () = wait_until(self.resigns_at()) => {
+                () = wait_until(self.next_resign_check()) => {
                     self.resign_if_another_could_go_on();
                     None
                 }
@@ -291,22 +294,22 @@ impl Migration {
                     self.finalizing = None;
                     event.map(|event| DriverAnswer { epoch, event })
                 }
-                (broker_ids, seen) = &mut brokers, if !self.is_zookeeper_unneeded() => {
-                    brokers = next_brokers(broker_ids, pause_before_next_read(seen.is_err()));
-                    self.note_zookeeper_reachable(seen.is_ok(), announcer.as_deref());
-                    let news = self.shared.registry.update_brokers(&mut self.presence, seen);
-                    self.handle_broker_change(news)
+                (broker_ids, report) = &mut brokers, if !self.is_zookeeper_unneeded() => {
+                    brokers = next_brokers(broker_ids, pause_before_next_read(report.is_err()));
+                    self.note_zookeeper_reachable(report.is_ok(), announcer.as_deref());
+                    let has_changed = self.shared.registry.update_brokers(&mut self.presence, report);
+                    if has_changed { self.handle_broker_change() } else { None }
                 }
-                () = drive_registrar(&mut self.registrar) => self.handle_broker_change(true),
+                () = drive_registrar(&mut self.registrar) => self.handle_broker_change(),
                 () = drive_propagation(&mut propagation_task) => None,
-                Ok(()) = sessions.changed() => self.handle_broker_change(true),
+                Ok(()) = sessions.changed() => self.handle_broker_change(),
                 Ok(()) = delivery_failures.changed() => {
-                    self.assess();
+                    self.assess_brokers();
                     None
                 }
-                (controllers, seen) = &mut voters => {
-                    voters = next_voters(controllers, pause_before_next_read(seen.is_err()));
-                    self.handle_voter_change(seen)
+                (controllers, report) = &mut voters => {
+                    voters = next_voters(controllers, pause_before_next_read(report.is_err()));
+                    self.handle_voter_change(report)
                 }
                 Some(request) = requests.recv() => self.handle_request(request),
                 _ = copy.changed() => None,
@@ -318,10 +321,10 @@ impl Migration {
             let before = self.driver.state;
             self.handle_answer(answer, &mut under_way);
             if self.driver.state == DriverState::DualWrite && before != DriverState::DualWrite {
-                // The voters' flags may have changed since the decision, and such changes are ignored until dual-write
-                // runs.
-                if let Some(news) = self.handle_flag_change() {
-                    self.handle_answer(news, &mut under_way);
+                // Changes of the voters' flags were ignored between the decision and the start of dual-write, so look
+                // at the flags now.
+                if let Some(change) = self.handle_flag_change() {
+                    self.handle_answer(change, &mut under_way);
                 }
             }
 
@@ -358,15 +361,15 @@ impl Migration {
         if let Some(announcer) = announcer {
             announcer.announce_zookeeper_reachable(reached);
         }
-        self.zk_unreachable_since = match self.zk_unreachable_since {
-            _ if reached => None,
-            None => Some(Instant::now()),
-            since => since,
-        };
+        if reached {
+            self.zk_unreachable_since = None;
+        } else if self.zk_unreachable_since.is_none() {
+            self.zk_unreachable_since = Some(Instant::now());
+        }
     }
 
     /// When to check whether this leader should resign; `None` while it reaches ZooKeeper or does not lead.
-    fn resigns_at(&self) -> Option<Instant> {
+    fn next_resign_check(&self) -> Option<Instant> {
         self.driver.leadership?;
         let due = self.zk_unreachable_since? + self.options.resign_after;
         let Some(last_check) = self.last_resign_check else { return Some(due) };
@@ -387,7 +390,7 @@ impl Migration {
         }
     }
 
-    /// Whether ZooKeeper is not needed any more, or never was: then it may be switched off without a complaint.
+    /// Whether ZooKeeper is no longer needed, or never was. It is then not watched, so it may be switched off.
     fn is_zookeeper_unneeded(&self) -> bool {
         // A follower does not decide; it learns this from the log.
         self.shared.log.image().zk_migration_state() == ZkMigrationState::PostMigration
@@ -430,7 +433,7 @@ impl Migration {
                 self.retry = None;
                 self.finalization_deadline = None;
                 self.claim = ClaimState::default();
-                self.to_writer = None;
+                self.dual_writer_requests = None;
                 self.finalizing = None;
             }
             DriverEffect::RetryLater => {
@@ -449,7 +452,7 @@ impl Migration {
             DriverEffect::Report => self.log_warnings_and_reason(),
             DriverEffect::Finalize => {
                 self.retry = None;
-                self.finalizing = self.ask_to_finalize(epoch);
+                self.finalizing = self.start_automatic_finalization(epoch);
             }
             order => {
                 self.retry = None;
@@ -486,7 +489,7 @@ impl Migration {
             DriverEvent::Claimed(claimed) if claimed.position.last().is_some() => {
                 self.store_position = Some(claimed.position)
             }
-            DriverEvent::BrokersJudged(_) | DriverEvent::Rehearsed => self.assess(),
+            DriverEvent::BrokersJudged(_) | DriverEvent::Rehearsed => self.assess_brokers(),
             DriverEvent::LeadershipGained(leadership) => {
                 if let Some(voters) = self.shared.voters.borrow().known() {
                     self.shared.registry.update_voters(voters, Some(leadership.id));
@@ -517,15 +520,13 @@ impl Migration {
         Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
     }
 
-    /// If `has_changed`, assesses the brokers again, and makes a driver that waits for them retry at once.
-    fn handle_broker_change(&mut self, has_changed: bool) -> Option<DriverAnswer> {
-        if has_changed {
-            self.assess();
-        }
-        self.retry_now_if(has_changed && self.driver.state == DriverState::WaitForBrokers)
+    /// Assesses the brokers again, and makes a driver that waits for them retry at once.
+    fn handle_broker_change(&mut self) -> Option<DriverAnswer> {
+        self.assess_brokers();
+        self.retry_now_if(self.driver.state == DriverState::WaitForBrokers)
     }
 
-    fn assess(&mut self) {
+    fn assess_brokers(&mut self) {
         self.assessment = self.shared.registry.assess_now(&self.shared.log.image());
     }
 
@@ -561,6 +562,7 @@ impl Migration {
             DriverState::DualWrite => {}
             _ => return None,
         }
+
         let expected = order::expected_of_controllers(&self.shared.log.image(), leadership.id, &self.options);
         let peers = self.shared.voters.borrow().peers(&expected, has_own_flag);
         if !has_own_flag && peers.flags == PeerFlags::Nowhere {
@@ -569,6 +571,7 @@ impl Migration {
             }
             return Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsGone });
         }
+
         let agreed = has_own_flag && peers.flags == PeerFlags::Everywhere;
         let warnings = if agreed { Vec::new() } else { peers.disagreement(has_own_flag, true) };
         if warnings == self.driver.warnings {
@@ -601,7 +604,7 @@ impl Migration {
                 self.set_order(None);
                 // The caller may be gone.
                 let _ = answer.send(self.driver.state);
-                return self.handle_broker_change(true);
+                return self.handle_broker_change();
             }
             RunnerRequest::Hold(hold) => self.forward_to_dual_writer(DualWriteRequest::Hold(hold)),
             RunnerRequest::FullSync => self.forward_to_dual_writer(DualWriteRequest::Resync),
@@ -609,7 +612,8 @@ impl Migration {
                 if self.driver.state != DriverState::DualWrite {
                     // The caller may be gone.
                     let _ = answer.send(Err(not_dual_writing(self.driver.state)));
-                } else if let Some(request) = self.finalize_request(options, RequestOrigin::Operator, answer) {
+                } else if let Some(request) = self.build_finalize_request(options, FinalizationOrigin::Operator, answer)
+                {
                     self.forward_to_dual_writer(request);
                 }
             }
@@ -624,7 +628,7 @@ impl Migration {
             channel.expire_probes();
         }
         self.shared.registry.expire_probes();
-        self.handle_broker_change(true)
+        self.handle_broker_change()
     }
 
     /// Records the operator's order to take over; `None` withdraws it.
@@ -639,12 +643,12 @@ impl Migration {
     }
 
     /// Starts the automatic finalization: runs the application's check, and then sends the request to the dual writer.
-    fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<PendingFinalization> {
+    fn start_automatic_finalization(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<PendingFinalization> {
         let options = FinalizeOptions::default();
         let (sender, answered) = oneshot::channel();
-        let request = self.finalize_request(options, RequestOrigin::Flags, sender)?;
+        let request = self.build_finalize_request(options, FinalizationOrigin::Flags, sender)?;
         let check = self.finalization_check.clone();
-        let writer = self.to_writer.clone();
+        let writer = self.dual_writer_requests.clone();
         let turns = self.turns.clone();
         let answer = async move {
             // First import what brokers have written, as `MigrationHandle::catch_up_with_brokers` does, because the
@@ -660,10 +664,10 @@ impl Migration {
     }
 
     /// Builds the request to finalize. Its guard reads the brokers and the voters each time that it is called, not now.
-    fn finalize_request(
+    fn build_finalize_request(
         &self,
         options: FinalizeOptions,
-        asked_by: RequestOrigin,
+        origin: FinalizationOrigin,
         answer: oneshot::Sender<Result<FinalizationOutcome>>,
     ) -> Option<DualWriteRequest> {
         let KraftLeadership { id, epoch } = self.driver.leadership?;
@@ -673,9 +677,9 @@ impl Migration {
         let guard = move |image: &MetadataImage| {
             let expected = order::expected_of_controllers(image, id, &migration_options);
             let peers = voters.borrow().peers(&expected, false);
-            let peers = match asked_by {
-                RequestOrigin::Flags => Some(&peers),
-                RequestOrigin::Operator => None,
+            let peers = match origin {
+                FinalizationOrigin::Flags => Some(&peers),
+                FinalizationOrigin::Operator => None,
             };
             blockers(image, brokers.borrow().known(), peers, options)
         };
@@ -692,7 +696,7 @@ impl Migration {
     /// Passes a request on to the dual writer. If its channel is full or closed, the request is dropped, which informs
     /// the caller.
     fn forward_to_dual_writer(&self, request: DualWriteRequest) {
-        if let Some(writer) = &self.to_writer {
+        if let Some(writer) = &self.dual_writer_requests {
             let _ = writer.try_send(request);
         }
     }
@@ -740,8 +744,9 @@ impl Migration {
             status.registrar = self.registrar.as_ref().map(RunningRegistrar::report);
             status.voters = self.shared.voters.borrow().known().cloned().unwrap_or_default();
             status.serves_brokers = self.propagation.is_some();
-            let unserved = holds_role && self.propagation.is_none();
-            status.unserved = if unserved { self.presence.brokers().keys().copied().collect() } else { Vec::new() };
+            let are_brokers_unserved = holds_role && self.propagation.is_none();
+            status.unserved =
+                if are_brokers_unserved { self.presence.brokers().keys().copied().collect() } else { Vec::new() };
         });
     }
 
@@ -790,8 +795,8 @@ impl Migration {
                 })
             }
             DriverEffect::DualWrite => {
-                let (sender, requests) = mpsc::channel(8);
-                self.to_writer = Some(sender);
+                let (sender, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
+                self.dual_writer_requests = Some(sender);
                 shared.dual_write(claim, leadership, self.driver.claimed, requests)
             }
             DriverEffect::Stop

@@ -88,7 +88,7 @@ fn event_or_failure(result: Result<DriverEvent>) -> DriverEvent {
     result.unwrap_or_else(DriverEvent::Failed)
 }
 
-fn no_claim() -> Error {
+fn no_claim_error() -> Error {
     Error::not_applied(ErrorKind::Conflict, "ZooKeeper is no longer claimed; claim it again")
 }
 
@@ -106,20 +106,20 @@ pub(super) fn expected_of_controllers(
 }
 
 impl OrderContext {
-    /// The order to gather the facts for a decision. Only the `first` survey of a leadership has a time limit. Later
-    /// ones have none, because ZooKeeper may just be slow.
+    /// The order to gather the facts for a decision. Only the first survey of a leadership has a time limit. Later ones
+    /// have none, because ZooKeeper may just be slow.
     pub(super) fn survey(
         self,
         claim: ClaimState,
         leadership: KraftLeadership,
         options: &MigrationOptions,
-        first: bool,
+        is_first: bool,
     ) -> OrderFuture {
-        if first && self.started.elapsed() > OVERRULING_PERMITTED_FOR {
+        if is_first && self.started.elapsed() > OVERRULING_PERMITTED_FOR {
             self.overrule_permitted.store(false, Ordering::Relaxed);
         }
         let options = options.clone();
-        let survey_max = if first { FIRST_SURVEY_MAX } else { Duration::MAX };
+        let survey_max = if is_first { FIRST_SURVEY_MAX } else { Duration::MAX };
         Box::pin(async move {
             let facts = self.gather_facts(leadership, &options, survey_max).await;
             (event_or_failure(facts.map(DriverEvent::Surveyed)), claim)
@@ -296,7 +296,7 @@ impl OrderContext {
                 Some(writer) => {
                     copy(&*self.log, &*self.store, writer, leadership.epoch, &self.copy, &self.copy_check).await
                 }
-                None => Err(no_claim()),
+                None => Err(no_claim_error()),
             };
             (event_or_failure(copied.map(|_| DriverEvent::Copied)), claim)
         })
@@ -326,13 +326,13 @@ impl OrderContext {
 
     /// Syncs, and takes over what others have changed in ZooKeeper, until a sync finds no such change.
     async fn sync_zookeeper(&self, claim: &mut ClaimState, leadership: KraftLeadership) -> Result<SyncReport> {
-        let writer = claim.writer.as_deref_mut().ok_or_else(no_claim)?;
+        let writer = claim.writer.as_deref_mut().ok_or_else(no_claim_error)?;
         let mut written = 0;
         let mut deleted = 0;
         for _ in 0..SYNC_ATTEMPTS_MAX {
             let image = self.read_image_of(leadership).await?;
-            // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
-            // next attempt needs the base again.
+            // Keep the log from this image on, because dual-write continues there after the sync. While overruling,
+            // keep it from the base on, because the next attempt needs the base again if this one is refused.
             self.log.hold(claim.base.as_ref().unwrap_or(&image).position().end_offset);
             let mut report = if self.is_overruling() {
                 writer.overrule(&image, claim.base.as_ref()).await?
@@ -385,14 +385,14 @@ impl OrderContext {
         leadership: KraftLeadership,
     ) -> Result<()> {
         let mut end = image.position().end_offset;
-        let has_ids = ahead.iter().any(|record| matches!(record.record, MetadataRecord::ProducerIds(_)));
+        let has_producer_ids = ahead.iter().any(|record| matches!(record.record, MetadataRecord::ProducerIds(_)));
         let has_partitions = ahead.iter().any(|record| matches!(record.record, MetadataRecord::Partition(_)));
         let is_unrelated = |record: &VersionedRecord| {
             if matches!(record.record, MetadataRecord::PartitionChange(_)) {
                 return !has_partitions;
             }
             shared_settings::is_of_brokers_or_leaders(record)
-                || !has_ids && matches!(record.record, MetadataRecord::ProducerIds(_))
+                || (!has_producer_ids && matches!(record.record, MetadataRecord::ProducerIds(_)))
         };
 
         for records in shared_settings::split_into_appends(ahead) {
@@ -428,9 +428,9 @@ impl OrderContext {
 
             // The record that came first may not be applied yet.
             self.log.end().await?;
-            let since = self.log.read(end, RECORDS_PER_BATCH_MAX).await?;
-            let Some(last) = since.last() else { return Ok(None) };
-            if !since.iter().flat_map(|batch| batch.records.iter()).all(&is_unrelated) {
+            let newer_batches = self.log.read(end, RECORDS_PER_BATCH_MAX).await?;
+            let Some(last) = newer_batches.last() else { return Ok(None) };
+            if !newer_batches.iter().flat_map(|batch| batch.records.iter()).all(&is_unrelated) {
                 return Ok(None);
             }
             end = last.end_offset;
@@ -447,7 +447,7 @@ impl OrderContext {
     ) -> OrderFuture {
         Box::pin(async move {
             let ClaimState { writer: Some(writer), image: Some(image), .. } = claim else {
-                return (DriverEvent::Failed(no_claim()), ClaimState::default());
+                return (DriverEvent::Failed(no_claim_error()), ClaimState::default());
             };
             let epoch = leadership.epoch;
             let batch_end = claimed.and_then(|claimed| claimed.batch_end);

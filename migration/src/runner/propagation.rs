@@ -33,8 +33,9 @@ const RESUME_DELAY_MIN: Duration = Duration::from_millis(20);
 const RESUME_DELAY_MAX: Duration = Duration::from_secs(1);
 const RESUME_DELAY_FACTOR: u32 = 20;
 
-/// The longest wait for the first elections of a leadership. Brokers would learn of leaders that change right
-/// afterwards only after everything else, which is 50 MB for each broker in a cluster of a million partitions.
+/// The longest wait for the first elections of a leadership, before the full metadata is sent. Without the wait,
+/// brokers would learn of the new leaders only after that update, which is 50 MB for each broker in a cluster of a
+/// million partitions.
 const ELECTED_WITHIN: Duration = Duration::from_secs(1);
 
 /// The longest time to find out what brokers already know. After that they are sent everything, because they are
@@ -75,7 +76,7 @@ impl PropagationHandle {
         sources: PropagationSources,
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
-        let (done, propagated) = watch::channel(0);
+        let (propagated_sender, propagated) = watch::channel(0);
         let claims = acting.subscribe();
         let deleted_topics = sources.deleted_topics.clone();
         let work = async move {
@@ -84,7 +85,7 @@ impl PropagationHandle {
             };
             tokio::select! {
                 biased;
-                () = run_propagation(log, Arc::clone(&channel), propagator, claims, done, sources) => {}
+                () = run_propagation(log, Arc::clone(&channel), propagator, claims, propagated_sender, sources) => {}
                 () = find_stray_replicas(&deleted_topics, &*channel, &listener) => {}
             }
         };
@@ -126,11 +127,13 @@ impl PropagationSources {
     /// What brokers know from the previous active controller. That counts only if its ZooKeeper controller epoch comes
     /// directly before ours, because otherwise a third controller may have sent them something since.
     async fn read_inherited_progress(&self, log: &dyn MetadataLog, controller: ActingController) -> InheritedProgress {
-        let taken = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress());
-        let Some(taken) = taken.filter(|taken| taken.zk_epoch.0.checked_add(1) == Some(controller.zk_epoch.0)) else {
+        let progress = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress());
+        let Some(progress) =
+            progress.filter(|progress| progress.zk_epoch.0.checked_add(1) == Some(controller.zk_epoch.0))
+        else {
             return InheritedProgress::default();
         };
-        match tokio::time::timeout(READ_WITHIN, InheritedProgress::read(log, taken)).await {
+        match tokio::time::timeout(READ_WITHIN, InheritedProgress::read(log, progress)).await {
             Ok(Ok(inherited)) => inherited,
             Ok(Err(error)) => {
                 let error = crate::failure::chain(&error);
@@ -144,8 +147,8 @@ impl PropagationSources {
     /// Follows what has happened under other leaders, because this controller must send their deletions to a broker that they did
     /// not reach. Returns the end of the log.
     async fn catch_up(&self, log: &dyn MetadataLog, departures: &mut ReplicaDepartures) -> Offset {
-        if let Some(taken) = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress()) {
-            self.deleted_topics.confirm(taken.brokers.into_iter().map(|(id, (_, end))| (id, end)));
+        if let Some(progress) = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress()) {
+            self.deleted_topics.confirm(progress.brokers.into_iter().map(|(id, (_, end))| (id, end)));
         }
         let image = log.image();
         follow_history(log, &image, departures, &self.deleted_topics).await;
@@ -187,20 +190,21 @@ impl PropagationSources {
 async fn run_propagation(
     log: Arc<dyn MetadataLog>,
     channel: Arc<dyn BrokerChannel>,
-    propagator_of: impl Fn(ActingController) -> MetadataPropagator,
+    new_propagator: impl Fn(ActingController) -> MetadataPropagator,
     mut acting: watch::Receiver<ActiveClaim>,
-    propagated: watch::Sender<u64>,
+    last_propagated_claim: watch::Sender<u64>,
     mut sources: PropagationSources,
 ) {
-    let mut announces = tokio::time::interval(ANNOUNCED_EVERY);
-    announces.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut announce_timer = tokio::time::interval(ANNOUNCED_EVERY);
+    announce_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // While brokers are served: the propagator, and the number of the claim that it serves them under.
     let mut serving: Option<(MetadataPropagator, u64)> = None;
     // When busy brokers are to be sent what they lack.
     let mut resume_at: Option<Instant> = None;
     let mut departures = ReplicaDepartures::default();
     loop {
         let active_claim = *acting.borrow_and_update();
-        let Some((controller, number)) = active_claim else {
+        let Some((controller, claim_number)) = active_claim else {
             if let Some((mut propagator, _)) = serving.take() {
                 departures = std::mem::take(propagator.departures_mut());
                 propagator.end(&*channel).await;
@@ -218,22 +222,23 @@ async fn run_propagation(
             let inherited = sources.read_inherited_progress(&*log, controller).await;
             let departures = std::mem::take(&mut departures);
             let mut propagator =
-                propagator_of(controller).with_departures(departures).with_inherited_progress(inherited);
+                new_propagator(controller).with_departures(departures).with_inherited_progress(inherited);
             // A failure here is ignored, because `propagate` below makes up for it.
             if propagator.send_greetings(&*channel, &log.image()).await.unwrap_or(true) {
                 sources.wait_for_elections(controller.kraft_epoch).await;
             }
-            serving = Some((propagator, number));
+            serving = Some((propagator, claim_number));
         }
 
-        let Some((propagator, claim)) = &mut serving else { continue };
-        if *claim != number {
+        let Some((propagator, served_claim)) = &mut serving else { continue };
+        if *served_claim != claim_number {
             propagator.note_claim(controller);
-            *claim = number;
+            *served_claim = claim_number;
         }
         if let Some(present) = &*sources.present.borrow_and_update() {
             propagator.follow_log_dir_failures(present);
         }
+
         let image = log.image();
         follow_history(&*log, &image, propagator.departures_mut(), &sources.deleted_topics).await;
         sources.disclosure.disclose(&image).await;
@@ -245,10 +250,10 @@ async fn run_propagation(
             resume_at = None;
         }
         match propagator.propagate(&*channel, &image).await {
-            Ok(done) => {
-                propagated.send_replace(number);
+            Ok(report) => {
+                last_propagated_claim.send_replace(claim_number);
                 let pause = (began.elapsed() * RESUME_DELAY_FACTOR).clamp(RESUME_DELAY_MIN, RESUME_DELAY_MAX);
-                resume_at = if done.waiting > 0 { resume_at.or(Some(Instant::now() + pause)) } else { None };
+                resume_at = if report.waiting > 0 { resume_at.or(Some(Instant::now() + pause)) } else { None };
             }
             Err(error) => {
                 tracing::warn!(error = crate::failure::chain(&error), "brokers could not be reached");
@@ -256,6 +261,7 @@ async fn run_propagation(
                 continue;
             }
         }
+
         // Wait until there is something to send. Meanwhile, confirm deletions and announce the brokers' progress.
         loop {
             let is_deleting = sources.confirm_deletions(propagator, &*channel);
@@ -265,7 +271,7 @@ async fn run_propagation(
                 Ok(()) = sources.present.changed() => {}
                 () = tokio::time::sleep_until(resume_at.unwrap_or(began)), if resume_at.is_some() => {}
                 () = tokio::time::sleep(CONFIRMED_EVERY), if is_deleting => continue,
-                _ = announces.tick() => {
+                _ = announce_timer.tick() => {
                     sources.announce(propagator, controller, &*channel);
                     continue;
                 }

@@ -119,9 +119,9 @@ impl BrokerRegistry {
         let answer = change(&mut sessions);
         // Wake the receivers only on a change, so that a broker that is refused again and again wakes none.
         sender.send_if_modified(|present| {
-            let news = *present != sessions;
+            let has_changed = *present != sessions;
             *present = sessions;
-            news
+            has_changed
         });
         Some(answer)
     }
@@ -164,13 +164,13 @@ impl BrokerRegistry {
         }
     }
 
-    /// Records the ids of the controllers: the voters, and `own`, which is this controller's.
-    pub(super) fn update_voters(&self, voters: &VoterAnnouncements, own: Option<NodeId>) {
-        let controllers = voters.keys().copied().chain(own).collect();
+    /// Records the ids of the controllers: the voters, and `own_id`, which is this controller's.
+    pub(super) fn update_voters(&self, voters: &VoterAnnouncements, own_id: Option<NodeId>) {
+        let controllers = voters.keys().copied().chain(own_id).collect();
         self.settings.send_if_modified(|settings| {
-            let news = settings.controllers != controllers;
+            let has_changed = settings.controllers != controllers;
             settings.controllers = controllers;
-            news
+            has_changed
         });
     }
 
@@ -186,7 +186,7 @@ impl BrokerRegistry {
         &self,
         image: &MetadataImage,
         present: Option<&PresentBrokers>,
-        holds: fn(NodeId, &ClusterView<'_>) -> bool,
+        rule: fn(NodeId, &ClusterView<'_>) -> bool,
     ) -> BTreeSet<NodeId> {
         let watched = self.present.borrow();
         let sessions = self.sessions();
@@ -194,7 +194,7 @@ impl BrokerRegistry {
         let settings = self.settings.borrow();
         let view =
             ClusterView { image, watched: present.or(watched.as_ref()), sessions: &sessions, settings: &settings };
-        image.cluster().brokers().map(|(id, _)| id).filter(|id| holds(*id, &view)).collect()
+        image.cluster().brokers().map(|(id, _)| id).filter(|id| rule(*id, &view)).collect()
     }
 
     /// Takes the number of replicas of each broker.
@@ -308,19 +308,19 @@ impl RunningRegistrar {
         driver: &MigrationDriver,
         registry: &BrokerRegistry,
     ) -> Option<Self> {
-        let served = registry.service == BrokerServiceKind::Served;
+        let serves_brokers = registry.service == BrokerServiceKind::Served;
         let finding = LogFinding::of(&log.image());
-        let concerned = match driver.decision {
-            Some(decision) => concerns_brokers(decision, served),
-            None => served && driver.failure_kind.is_some() && registers_without_decision(finding),
+        let should_register = match driver.decision {
+            Some(decision) => registers_after(decision, serves_brokers),
+            None => serves_brokers && driver.failure_kind.is_some() && registers_without_decision(finding),
         };
-        if !concerned {
+        if !should_register {
             return None;
         }
         let leadership = driver.leadership?;
         match running {
             Some(running) if running.leadership == leadership => Some(running),
-            _ if registers_in(finding, served) => Some(Self::start(Arc::clone(log), leadership, registry)),
+            _ if registers_in(finding, serves_brokers) => Some(Self::start(Arc::clone(log), leadership, registry)),
             _ => None,
         }
     }
@@ -328,10 +328,10 @@ impl RunningRegistrar {
 
 /// Whether brokers are registered in a log in this state. They never are before its first record. After the migration,
 /// and in a cluster that never had one, they are only if this controller serves brokers.
-fn registers_in(log: LogFinding, served: bool) -> bool {
+fn registers_in(log: LogFinding, serves_brokers: bool) -> bool {
     match log {
         LogFinding::Pre | LogFinding::Migration => true,
-        LogFinding::Born | LogFinding::Post => served,
+        LogFinding::Born | LogFinding::Post => serves_brokers,
         LogFinding::Empty | LogFinding::PreFilled => false,
     }
 }
@@ -347,9 +347,9 @@ fn registers_without_decision(log: LogFinding) -> bool {
 }
 
 /// Whether a leader that has made this decision registers brokers.
-fn concerns_brokers(decision: DriverDecision, served: bool) -> bool {
+fn registers_after(decision: DriverDecision, serves_brokers: bool) -> bool {
     match decision {
-        DriverDecision::Finalized | DriverDecision::PlainKRaft => served,
+        DriverDecision::Finalized | DriverDecision::PlainKRaft => serves_brokers,
         DriverDecision::WaitForControllers
         | DriverDecision::WaitForBrokers
         | DriverDecision::ResumeCopy

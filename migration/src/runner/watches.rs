@@ -40,12 +40,12 @@ impl<T> WatchState<T> {
         }
     }
 
-    /// Notes that the watch failed. A lasting failure is logged once, as `what`.
-    pub(super) fn mark_lost(watched: &watch::Sender<Self>, error: &Error, what: &str) {
+    /// Notes that the watch failed. A lasting failure is logged once, as `message`.
+    pub(super) fn mark_lost(watched: &watch::Sender<Self>, error: &Error, message: &str) {
         let text = crate::failure::chain(error);
         let before = watched.send_replace(Self::Lost(error.kind(), text.clone()));
-        if !matches!(before, Self::Lost(_, said) if said == text) {
-            tracing::warn!(error = text, "{what}");
+        if !matches!(before, Self::Lost(_, logged) if logged == text) {
+            tracing::warn!(error = text, "{message}");
         }
     }
 }
@@ -54,8 +54,8 @@ impl<T: Clone> WatchState<T> {
     /// The present report, waiting for the first one. `what` is for the error's text.
     pub(super) async fn wait_for_current(mut watched: watch::Receiver<Self>, what: &str) -> Result<T> {
         let unknown = |kind, reason: &str| Error::not_applied(kind, format!("{what} is unknown: {reason}"));
-        let seen = watched.wait_for(|watched| !matches!(watched, Self::NotYet)).await;
-        match seen.as_deref() {
+        let report = watched.wait_for(|watched| !matches!(watched, Self::NotYet)).await;
+        match report.as_deref() {
             Ok(Self::Known(present)) => Ok(present.clone()),
             Ok(Self::Lost(kind, reason)) => Err(unknown(*kind, reason)),
             Ok(Self::NotYet) | Err(_) => Err(unknown(ErrorKind::Unavailable, "the watch has ended")),
@@ -64,20 +64,20 @@ impl<T: Clone> WatchState<T> {
 }
 
 impl WatchState<VoterAnnouncements> {
-    /// Summarizes the other voters. They are judged for entering the migration if this controller has the flag (`own`),
+    /// Summarizes the other voters. They are judged for entering the migration if this controller has the flag,
     /// and otherwise for leaving it. If they are unknown, they count as disagreeing.
-    pub(super) fn peers(&self, expected: &ControllerExpectations, own: bool) -> PeerSummary {
+    pub(super) fn peers(&self, expected: &ControllerExpectations, has_own_flag: bool) -> PeerSummary {
         match self.known() {
-            Some(voters) => PeerSummary::of(voters, expected, own),
+            Some(voters) => PeerSummary::of(voters, expected, has_own_flag),
             None => PeerSummary::unknown(),
         }
     }
 
     /// Waits for the first report or failure, but not for long, because a decision can be made without it.
     pub(super) async fn wait_for_first(watched: &mut watch::Receiver<Self>) {
-        let seen = watched.wait_for(|watched| !matches!(watched, Self::NotYet));
+        let report = watched.wait_for(|watched| !matches!(watched, Self::NotYet));
         // In either case the caller reads the present value.
-        let _ = tokio::time::timeout(VOTERS_WITHIN, seen).await;
+        let _ = tokio::time::timeout(VOTERS_WITHIN, report).await;
     }
 }
 
@@ -91,8 +91,8 @@ pub(super) fn next_brokers(
 ) -> NextReport<Box<dyn BrokerIds>, PresentBrokers> {
     Box::pin(async move {
         tokio::time::sleep(pause).await;
-        let seen = broker_ids.next_brokers().await;
-        (broker_ids, seen)
+        let report = broker_ids.next_brokers().await;
+        (broker_ids, report)
     })
 }
 
@@ -102,7 +102,7 @@ pub(super) fn next_voters(
 ) -> NextReport<Box<dyn ControllerWatch>, VoterAnnouncements> {
     Box::pin(async move {
         tokio::time::sleep(pause).await;
-        let seen = controllers.next_announcements().await;
-        (controllers, seen)
+        let report = controllers.next_announcements().await;
+        (controllers, report)
     })
 }

@@ -38,11 +38,11 @@ pub(crate) type BatchMark = (TimestampMs, u32);
 /// The cache. Dropping it ends its thread after the current operation.
 #[derive(Debug)]
 pub(crate) struct ImageCache {
-    orders: mpsc::Sender<CacheCommand>,
+    commands: mpsc::Sender<CacheCommand>,
     thread: Mutex<Option<CacheThread>>,
     /// How long to wait for an answer of the thread.
     wait_max: Duration,
-    /// The end of the cached image if it belongs to the log (exclusive), otherwise -1.
+    /// The end of the cached image if it belongs to the log (exclusive), otherwise [`NOTHING_CACHED`].
     cached_end_offset: AtomicI64,
 }
 
@@ -54,7 +54,10 @@ struct CacheThread {
     ended: mpsc::Receiver<()>,
 }
 
-/// Longer than writing the largest image takes on a slow disk.
+/// The value of `cached_end_offset` while no image of this log is cached.
+const NOTHING_CACHED: i64 = -1;
+
+/// How long to wait for the thread. It is longer than writing the largest image takes on a slow disk.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// The message for a thread that did not answer.
@@ -94,13 +97,14 @@ impl ImageCache {
     }
 
     fn open_with_timeout(dir: &Path, guard: impl Send + 'static, wait_max: Duration) -> (Option<Self>, Option<String>) {
-        let (orders, receiver) = mpsc::channel();
+        let (commands, receiver) = mpsc::channel();
         let (opened, open_result) = mpsc::channel();
         let (running, ended) = mpsc::channel::<()>();
         let dir = dir.to_owned();
+
         let run = move || {
             // A database that a crash left half written is useless. If removing it fails, the next write reports that.
-            let _ = remove(&dir.with_extension("new"));
+            let _ = remove_folder(&dir.with_extension("new"));
             let (database, trouble) = open_or_rebuild(&dir);
             let usable = database.is_some();
             // The caller of `open` waits for this answer.
@@ -111,12 +115,13 @@ impl ImageCache {
             drop(guard);
             drop(running);
         };
+
         let thread = match std::thread::Builder::new().name("kraft-cache".to_owned()).spawn(run) {
             Ok(handle) => CacheThread { handle, ended },
             Err(error) => return (None, Some(format!("can't start the cache's thread: {error}"))),
         };
         match receive(&open_result, wait_max) {
-            Ok((true, trouble)) => (Some(Self::of(orders, thread, wait_max)), trouble),
+            Ok((true, trouble)) => (Some(Self::of(commands, thread, wait_max)), trouble),
             Ok((false, trouble)) => (None, trouble),
             Err(trouble) => {
                 tracing::warn!("{trouble}");
@@ -125,8 +130,8 @@ impl ImageCache {
         }
     }
 
-    fn of(orders: mpsc::Sender<CacheCommand>, thread: CacheThread, wait_max: Duration) -> Self {
-        Self { orders, thread: Mutex::new(Some(thread)), wait_max, cached_end_offset: AtomicI64::new(-1) }
+    fn of(commands: mpsc::Sender<CacheCommand>, thread: CacheThread, wait_max: Duration) -> Self {
+        Self { commands, thread: Mutex::new(Some(thread)), wait_max, cached_end_offset: AtomicI64::new(NOTHING_CACHED) }
     }
 
     /// The cached image, if it ends at or before `latest` (exclusive end) and belongs to this log. To check the latter,
@@ -141,7 +146,7 @@ impl ImageCache {
     ) -> Result<Option<MetadataImage>, CacheError> {
         let (answer, answered) = mpsc::channel();
         // If the command can't be sent, `answer` is dropped with it, so the wait below ends with an error.
-        let _ = self.orders.send(CacheCommand::Load { latest, answer });
+        let _ = self.commands.send(CacheCommand::Load { latest, answer });
         let loaded = receive(&answered, self.wait_max)??;
         // An image of another log, for example after a directory was restored, can't be used, but it is not damaged
         // either.
@@ -157,19 +162,20 @@ impl ImageCache {
     pub(crate) fn store(&self, image: MetadataImage, mark: BatchMark) {
         let end = image.position().end_offset.0;
         let cached_end = self.cached_end_offset.swap(end, Ordering::Relaxed);
-        if cached_end >= 0 && (cached_end..cached_end.saturating_add(MIN_RECORDS_BETWEEN_STORES)).contains(&end) {
+        let almost_as_new = cached_end..cached_end.saturating_add(MIN_RECORDS_BETWEEN_STORES);
+        if cached_end >= 0 && almost_as_new.contains(&end) {
             self.cached_end_offset.store(cached_end, Ordering::Relaxed);
             return;
         }
         // Without its thread there is no cache, so there is nothing to store.
-        let _ = self.orders.send(CacheCommand::Store(Box::new(image), mark));
+        let _ = self.commands.send(CacheCommand::Store(Box::new(image), mark));
     }
 
     /// Waits until everything stored so far is written, and ends the thread. Images that are stored later are lost. A
     /// thread that does not end in time is left running.
     pub(crate) fn close(&self) {
         let thread = self.thread.lock().take();
-        let _ = self.orders.send(CacheCommand::Close);
+        let _ = self.commands.send(CacheCommand::Close);
         let Some(CacheThread { handle, ended }) = thread else { return };
         if ended.recv_timeout(self.wait_max) == Err(mpsc::RecvTimeoutError::Timeout) {
             let trouble = timeout_message(self.wait_max);
@@ -202,7 +208,7 @@ fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
     for _ in 0..IN_USE_TRIES {
         match catch_sled_panic(|| CacheDatabase::open(dir)) {
             Ok(database) => return (Some(database), None),
-            Err(reason) if reason.to_string().contains(IN_USE) => std::thread::park_timeout(IN_USE_WAIT),
+            Err(reason) if reason.to_string().contains(IN_USE_MESSAGE) => std::thread::park_timeout(IN_USE_WAIT),
             Err(reason) => return rebuild(dir, &reason),
         }
     }
@@ -210,7 +216,7 @@ fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
 }
 
 /// Sled's message for a database that is open elsewhere.
-const IN_USE: &str = "could not acquire lock";
+const IN_USE_MESSAGE: &str = "could not acquire lock";
 
 fn rebuild(dir: &Path, reason: &CacheError) -> (Option<CacheDatabase>, Option<String>) {
     let trouble = match set_aside::set_aside(dir) {
@@ -235,9 +241,9 @@ struct CacheWorker {
 }
 
 impl CacheWorker {
-    fn run(mut self, orders: &mpsc::Receiver<CacheCommand>) {
-        while let Ok(order) = orders.recv() {
-            match order {
+    fn run(mut self, commands: &mpsc::Receiver<CacheCommand>) {
+        while let Ok(command) = commands.recv() {
+            match command {
                 CacheCommand::Load { latest, answer } => {
                     let loaded = self.with_database(|database| database.load(latest));
                     let _ = answer.send(loaded);
@@ -264,14 +270,14 @@ impl CacheWorker {
 
     fn store(&mut self, image: &MetadataImage, mark: BatchMark) -> Result<(), CacheError> {
         let new = self.dir.with_extension("new");
-        remove(&new)?;
+        remove_folder(&new)?;
         if let Err(reason) = catch_sled_panic(|| CacheDatabase::open(&new)?.store(image, mark)) {
             // On a full disk the log needs the space.
-            remove(&new)?;
+            remove_folder(&new)?;
             return Err(reason);
         }
         self.close();
-        remove(&self.dir)?;
+        remove_folder(&self.dir)?;
         fs::rename(&new, &self.dir).map_err(|error| CacheError::new(format!("{}: {error}", new.display())))
     }
 
@@ -300,7 +306,7 @@ impl CacheWorker {
 }
 
 /// Removes a folder if it exists.
-fn remove(dir: &Path) -> Result<(), CacheError> {
+fn remove_folder(dir: &Path) -> Result<(), CacheError> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(CacheError::new(format!("{}: {error}", dir.display())))

@@ -34,17 +34,17 @@ pub(crate) struct OwnAnnouncement {
     reachable: Arc<watch::Sender<Option<bool>>>,
     /// How far each broker has accepted the requests of the active controller. This controller sets it while it is
     /// active, and otherwise copies it from the leader's announcements.
-    taken: Arc<Mutex<Option<PropagationProgress>>>,
+    progress: Arc<Mutex<Option<PropagationProgress>>>,
 }
 
 impl OwnAnnouncement {
     pub(crate) fn new(fixed: ControllerAnnouncement) -> Self {
         let reachable = Arc::new(watch::Sender::new(fixed.zookeeper_reachable));
-        Self { fixed, reachable, taken: Arc::default() }
+        Self { fixed, reachable, progress: Arc::default() }
     }
 
-    fn taken(&self) -> MutexGuard<'_, Option<PropagationProgress>> {
-        self.taken.lock()
+    fn lock_progress(&self) -> MutexGuard<'_, Option<PropagationProgress>> {
+        self.progress.lock()
     }
 
     pub(crate) fn now(&self) -> ControllerAnnouncement {
@@ -57,16 +57,16 @@ impl PeerAnnouncer for OwnAnnouncement {
         self.reachable.send_if_modified(|known| known.replace(reachable) != Some(reachable));
     }
 
-    fn announce_progress(&self, taken: PropagationProgress) {
-        let mut last = self.taken();
+    fn announce_progress(&self, progress: PropagationProgress) {
+        let mut last = self.lock_progress();
         // A deposed controller may still send announcements.
-        if last.as_ref().is_none_or(|last| last.zk_epoch <= taken.zk_epoch) {
-            *last = Some(taken);
+        if last.as_ref().is_none_or(|last| last.zk_epoch <= progress.zk_epoch) {
+            *last = Some(progress);
         }
     }
 
     fn previous_leader_progress(&self) -> Option<PropagationProgress> {
-        self.taken().clone()
+        self.lock_progress().clone()
     }
 }
 
@@ -85,43 +85,43 @@ impl AnnouncementSource {
         let position = self.view.borrow().image.position();
         let active = self.leadership.borrow().active;
         let hold = if active { *self.held.borrow() } else { None };
-        let taken = if active { self.announcement.previous_leader_progress() } else { None };
-        PeerAnnouncement::new(&self.announcement.now(), position, hold, taken)
+        let progress = if active { self.announcement.previous_leader_progress() } else { None };
+        PeerAnnouncement::new(&self.announcement.now(), position, hold, progress)
     }
 
     /// If `from` is the leader, adopts its hold on the log and its brokers' progress. If this member becomes the
     /// leader, it can then continue where ZooKeeper and the brokers are.
-    pub(crate) fn follow_leader_hold(&self, from: NodeId, announced: &PeerAnnouncement) {
-        let leads = self.leadership.borrow().leader == Some(from);
-        if !leads {
+    pub(crate) fn adopt_from_leader(&self, from: NodeId, announced: &PeerAnnouncement) {
+        let is_from_leader = self.leadership.borrow().leader == Some(from);
+        if !is_from_leader {
             return;
         }
         if let Some(hold) = announced.hold.filter(|hold| *hold >= 0).map(Offset) {
             self.held.send_replace(Some(hold));
             self.machine.hold(hold);
         }
-        if let Some(taken) = announced.taken() {
-            self.announcement.announce_progress(taken);
+        if let Some(progress) = announced.taken() {
+            self.announcement.announce_progress(progress);
         }
     }
 }
 
 /// Sends this controller's announcement to all members, again and again. Never returns.
 pub(crate) async fn announce(dialer: Arc<PeerDialer>, announcing: Arc<AnnouncementSource>) {
-    let mut every = tokio::time::interval(ANNOUNCE_INTERVAL);
-    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut interval = tokio::time::interval(ANNOUNCE_INTERVAL);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut calls = JoinSet::new();
     loop {
-        every.tick().await;
+        interval.tick().await;
         calls.abort_all();
         while calls.join_next().await.is_some() {}
         for (id, member) in dialer.roster().members() {
-            calls.spawn(send_announcements(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
+            calls.spawn(exchange_announcements(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
         }
     }
 }
 
-async fn send_announcements(
+async fn exchange_announcements(
     dialer: Arc<PeerDialer>,
     announcing: Arc<AnnouncementSource>,
     id: NodeId,
@@ -130,7 +130,7 @@ async fn send_announcements(
     let request = PeerRequest::Announce(announcing.now());
     match timeout(ANNOUNCE_INTERVAL, dialer.call(id, &member, &request)).await {
         Ok(Ok((PeerResponse::Announce(announced), incarnation))) => {
-            announcing.follow_leader_hold(id, &announced);
+            announcing.adopt_from_leader(id, &announced);
             dialer.roster().note_announcement(id, incarnation, announced);
         }
         Ok(Ok(_)) => tracing::debug!(%id, "a controller sent no announcement"),
@@ -178,11 +178,13 @@ impl ControllerWatch for QuorumControllers {
             if let Some(roster_changes) = &mut roster_changes {
                 roster_changes.mark_unchanged();
             }
+
             let announcements = self.now();
             if !announcements.is_empty() && self.last_reported.as_ref() != Some(&announcements) {
                 self.last_reported = Some(announcements.clone());
                 return Ok(announcements);
             }
+
             let roster_changed = async {
                 match &mut roster_changes {
                     Some(roster_changes) => roster_changes.changed().await.is_ok(),

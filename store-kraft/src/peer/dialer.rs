@@ -65,14 +65,14 @@ impl PeerDialer {
         let request = encode(request)?;
         if let Some(mut link) = self.take_idle(target) {
             match link.call(&request).await {
-                Ok(answer) => return Ok(self.answered(target, link, answer)),
+                Ok(answer) => return Ok(self.finish_call(target, link, answer)),
                 Err(PeerError::Broken { .. }) => self.forget(target),
                 Err(other) => return Err(other),
             }
         }
         let mut link = self.dial(target, member).await?;
         let answer = link.call(&request).await?;
-        Ok(self.answered(target, link, answer))
+        Ok(self.finish_call(target, link, answer))
     }
 
     /// Sends a request to a controller at `address` that is not a member yet. Returns the id of its directory.
@@ -92,7 +92,7 @@ impl PeerDialer {
     }
 
     /// Notes the contact, keeps the connection for the next call, and returns the answer with the sender's incarnation.
-    fn answered(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
+    fn finish_call(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
         let incarnation = link.introduction.incarnation;
         self.roster.note_contact(target, incarnation);
         let mut idle = self.idle.lock();

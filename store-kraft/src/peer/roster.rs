@@ -37,6 +37,15 @@ pub(crate) struct OwnIdentity {
     pub(crate) ended_logs: BTreeSet<DirectoryId>,
 }
 
+/// The other controller's side of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PeerRole {
+    /// It has connected to this controller.
+    Caller,
+    /// This controller has connected to it.
+    Responder,
+}
+
 /// The last contact with a controller's process.
 #[derive(Debug, Clone)]
 struct PeerContact {
@@ -144,6 +153,7 @@ impl PeerRoster {
                 None if is_member => Some(ids),
                 None => Some(BTreeSet::new()),
             };
+
             let others = members.iter().filter(|(id, _)| **id != self.own.node_id);
             let others: BTreeMap<_, _> = others.map(|(id, member)| (*id, member.clone())).collect();
             if state.members == others {
@@ -212,8 +222,8 @@ impl PeerRoster {
         if hello.to != self.own.node_id.0 {
             return Err(PeerRefusal::WrongNode { own: self.own.node_id, wanted: NodeId(hello.to) });
         }
-        let is_new = self.check_identity(&hello.from, true, Instant::now())?;
-        if is_new {
+        let must_save = self.check_identity(&hello.from, PeerRole::Caller, Instant::now())?;
+        if must_save {
             self.save_directories(NodeId(hello.from.node_id)).await?;
         }
         Ok(())
@@ -227,16 +237,16 @@ impl PeerRoster {
         if found.node_id != target.0 {
             return Err(PeerRefusal::WrongNode { own: NodeId(found.node_id), wanted: target });
         }
-        let is_new = self.check_identity(found, false, Instant::now())?;
-        if is_new {
+        let must_save = self.check_identity(found, PeerRole::Responder, Instant::now())?;
+        if must_save {
             self.save_directories(target).await?;
         }
         Ok(())
     }
 
-    /// Checks another controller's introduction, and records the contact. `is_caller` is whether it made the
-    /// connection. Returns whether its directory id has yet to be saved.
-    fn check_identity(&self, other: &PeerIntroduction, is_caller: bool, now: Instant) -> Result<bool, PeerRefusal> {
+    /// Checks another controller's introduction, and records the contact. Returns whether its directory id has yet to
+    /// be saved.
+    fn check_identity(&self, other: &PeerIntroduction, role: PeerRole, now: Instant) -> Result<bool, PeerRefusal> {
         let own = &self.own;
         let id = NodeId(other.node_id);
         if VERSIONS.agreed(other.versions).is_none() {
@@ -285,7 +295,9 @@ impl PeerRoster {
             return Err(PeerRefusal::Directory { id, known, found });
         }
 
-        if is_caller && let Some(contact) = state.contacts.get(&id) {
+        if role == PeerRole::Caller
+            && let Some(contact) = state.contacts.get(&id)
+        {
             let is_connected = state.connections.get(&(id, contact.incarnation)).is_some_and(|count| *count > 0);
             if contact.incarnation != other.incarnation && is_connected && now.duration_since(contact.at) < ALIVE_FOR {
                 return Err(PeerRefusal::DuplicateId(id));
@@ -302,8 +314,8 @@ impl PeerRoster {
         }
     }
 
-    /// Writes `first_directories` to its file. If that fails, `new` is marked as unsaved.
-    async fn save_directories(&self, new: NodeId) -> Result<(), PeerRefusal> {
+    /// Writes `first_directories` to its file. If that fails, `new_peer` is marked as unsaved.
+    async fn save_directories(&self, new_peer: NodeId) -> Result<(), PeerRefusal> {
         let _writing = self.writing.lock().await;
         let first_directories: BTreeMap<i32, [u8; 16]> = {
             let state = self.state();
@@ -311,21 +323,21 @@ impl PeerRoster {
         };
         let disk = self.disk.clone();
         let path = self.path.clone();
-        let remembered = first_directories.clone();
+        let saved = first_directories.clone();
         let written = tokio::task::spawn_blocking(move || {
             sealed_file::write(&disk, &path, ValueKind::Directories, &first_directories)
         })
         .await;
-        let refused = match written {
+        let refusal = match written {
             Ok(Ok(())) => {
-                self.state().unsaved.retain(|id| !remembered.contains_key(&id.0));
+                self.state().unsaved.retain(|id| !saved.contains_key(&id.0));
                 return Ok(());
             }
             Ok(Err(error)) => PeerRefusal::Disk(error.to_string()),
             Err(error) => PeerRefusal::Disk(error.to_string()),
         };
-        self.state().unsaved.insert(new);
-        Err(refused)
+        self.state().unsaved.insert(new_peer);
+        Err(refusal)
     }
 
     fn update_contact(&self, state: &mut RosterState, id: NodeId, incarnation: u64, now: Instant) {
@@ -388,9 +400,9 @@ impl PeerRoster {
                 contact.announced.as_ref().filter(|(_, at)| now.duration_since(*at) < ANNOUNCEMENT_VALID_FOR);
             Some(PeerStatus {
                 silent: now.duration_since(contact.at),
-                announced: announced.map(|(announced, at)| match now.duration_since(*at) < ALIVE_FOR {
-                    true => announced.clone(),
-                    false => announced.without_transient_fields(),
+                announced: announced.map(|(announced, at)| {
+                    let is_fresh = now.duration_since(*at) < ALIVE_FOR;
+                    if is_fresh { announced.clone() } else { announced.without_transient_fields() }
                 }),
             })
         };

@@ -21,7 +21,7 @@ impl TransportSecurity {
     ///
     /// # Errors
     /// The other side has the wrong certificate, or the connection broke.
-    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only a certificate is held against it"))]
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only TLS checks the address"))]
     pub(super) async fn connect(&self, tcp: TcpStream, address: &str) -> io::Result<Box<dyn PeerStream>> {
         match self {
             Self::Plaintext => Ok(Box::new(tcp)),
@@ -54,11 +54,11 @@ pub(super) enum PeerCredential {
 }
 
 impl PeerCredential {
-    /// Checks that it belongs to controller `id`, which is at `address`.
+    /// Checks that this credential belongs to controller `id`, which is at `address`.
     ///
     /// # Errors
     /// The certificate names other hosts, or the address is unknown.
-    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only a certificate is held against them"))]
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only TLS checks the id and the address"))]
     pub(super) fn check_holder(&self, id: NodeId, address: Option<&str>) -> Result<(), PeerRefusal> {
         match self {
             Self::NotRequired => Ok(()),

@@ -73,6 +73,7 @@ pub(crate) async fn serve(listener: TcpListener, server: Arc<PeerServer>) {
                 continue;
             }
         };
+
         // This never fails, because no slot is protected: if all are taken, another connection is displaced.
         let Ok((slot, displaced)) = handshake_slots.take(from.ip()) else { continue };
         let server = Arc::clone(&server);
@@ -82,7 +83,7 @@ pub(crate) async fn serve(listener: TcpListener, server: Arc<PeerServer>) {
                 () = displaced => Err(DisconnectReason::Displaced),
             };
             drop(slot);
-            let (stream, other) = match greeted {
+            let (stream, peer) = match greeted {
                 Ok(greeted) => greeted,
                 Err(DisconnectReason::Refused(refusal)) => {
                     let code = MessageCode::PeerRefused;
@@ -92,7 +93,7 @@ pub(crate) async fn serve(listener: TcpListener, server: Arc<PeerServer>) {
                     return tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection to the quorum's port ended");
                 }
             };
-            match server.answer_all(stream, &other).await {
+            match server.answer_all(stream, &peer).await {
                 Ok(()) => tracing::debug!(%from, "a controller closed its connection"),
                 Err(ended) => {
                     tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection from another controller ended");
@@ -114,7 +115,7 @@ enum DisconnectReason {
     #[error("it was refused: {0}")]
     Refused(#[from] PeerRefusal),
     #[error("what it sent is not a message: {0}")]
-    Nonsense(#[from] CodecError),
+    Undecodable(#[from] CodecError),
     #[error("{0}")]
     Broken(#[from] io::Error),
     #[error("it did not accept an answer within {} s", ANSWER_WITHIN.as_secs())]
@@ -129,6 +130,7 @@ async fn greet(tcp: TcpStream, server: &PeerServer) -> Result<(BoxedStream, Peer
     let hello = frame::read(&mut stream, HELLO_BYTES_MAX).await?;
     let hello = hello.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
     let hello: HandshakeRequest = codec::decode(ValueKind::Hello, &hello)?;
+
     let id = NodeId(hello.from.node_id);
     // The certificate is checked first, because the other refusals reveal the cluster's id, and because the roster
     // stores the caller's directory id on disk.
@@ -139,6 +141,7 @@ async fn greet(tcp: TcpStream, server: &PeerServer) -> Result<(BoxedStream, Peer
     if admission.is_ok() && server.roster.count_connections(id) >= CONNECTIONS_MAX {
         admission = Err(PeerRefusal::TooMany(id));
     }
+
     let welcome = match &admission {
         Ok(()) => HandshakeResponse::Accepted(server.roster.introduction()),
         Err(refusal) => HandshakeResponse::Refused(refusal.to_string()),
@@ -150,9 +153,9 @@ async fn greet(tcp: TcpStream, server: &PeerServer) -> Result<(BoxedStream, Peer
 
 impl PeerServer {
     /// Answers requests until the other side closes the connection.
-    async fn answer_all(&self, mut stream: BoxedStream, other: &PeerIntroduction) -> Result<(), DisconnectReason> {
-        let id = NodeId(other.node_id);
-        let _connected = self.roster.track_connection(id, other.incarnation);
+    async fn answer_all(&self, mut stream: BoxedStream, peer: &PeerIntroduction) -> Result<(), DisconnectReason> {
+        let id = NodeId(peer.node_id);
+        let _connected = self.roster.track_connection(id, peer.incarnation);
         loop {
             let request = match timeout(IDLE_FOR, frame::read(&mut stream, MESSAGE_BYTES_MAX)).await {
                 Ok(Ok(Some(request))) => request,
@@ -160,13 +163,14 @@ impl PeerServer {
                 Ok(Err(error)) => return Err(error.into()),
             };
             let request: PeerRequest = codec::decode(ValueKind::PeerRequest, &request)?;
-            if !self.roster.note_contact(id, other.incarnation) {
+            if !self.roster.note_contact(id, peer.incarnation) {
                 return Err(PeerRefusal::DuplicateId(id).into());
             }
             if !self.roster.is_peer(id) {
                 return Err(PeerRefusal::NoMember(id).into());
             }
-            let answer = self.answer(id, other.incarnation, request).await?;
+
+            let answer = self.answer(id, peer.incarnation, request).await?;
             let answer = codec::encode(ValueKind::PeerAnswer, &answer)?;
             match timeout(ANSWER_WITHIN, frame::write(&mut stream, &answer)).await {
                 Ok(written) => written?,
@@ -209,7 +213,7 @@ impl PeerServer {
                 respond(self.receive_chunk(chunk, check.own_term).await)
             }
             PeerRequest::Announce(announced) => {
-                self.announcing.follow_leader_hold(id, &announced);
+                self.announcing.adopt_from_leader(id, &announced);
                 self.roster.note_announcement(id, incarnation, announced);
                 PeerResponse::Announce(self.announcing.now())
             }

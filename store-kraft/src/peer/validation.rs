@@ -68,8 +68,9 @@ impl RequestCheck {
     /// is not.
     fn check_vote(self, vote: &RaftVote, is_from_leader: bool) -> Result<(), ImplausibleMessage> {
         check_term(self.own_term, vote.leader_id.term)?;
-        let is_senders = vote.leader_id.voted_for == raft_id(self.sender) && vote.committed == is_from_leader;
-        if !is_senders {
+        let is_own_vote_of_sender =
+            vote.leader_id.voted_for == raft_id(self.sender) && vote.committed == is_from_leader;
+        if !is_own_vote_of_sender {
             return Err(ImplausibleMessage::Vote);
         }
         Ok(())
@@ -101,8 +102,8 @@ pub(super) fn check_answer(request: &PeerRequest, answer: &PeerResponse) -> Resu
 }
 
 fn check_term(own: u64, found: u64) -> Result<(), ImplausibleMessage> {
-    let is_near = found <= own.saturating_add(TERM_STEP_MAX) && i32::try_from(found).is_ok();
-    if !is_near {
+    let is_plausible = found <= own.saturating_add(TERM_STEP_MAX) && i32::try_from(found).is_ok();
+    if !is_plausible {
         return Err(ImplausibleMessage::Term { own, found });
     }
     Ok(())

@@ -29,7 +29,7 @@ use metadata_core::record::{LeaderChangeMessage, LeaderChangeVoter, VersionedRec
 use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
 use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership};
 use crate::raftlog::{EntryError, RaftLogTable, StoredLogId};
-use crate::sidecar::{Sidecar, SnapshotSource, StagedTransaction, StoredSnapshot};
+use crate::sidecar::{PendingTransaction, Sidecar, SnapshotSource, StoredSnapshot};
 
 /// Why an entry could not be applied. This member stops. The entry is committed and will be applied after a restart.
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +58,7 @@ pub(crate) struct StartedLeader {
 /// An open transaction, and the image before it.
 #[derive(Debug)]
 struct OpenTransaction {
-    staged: StagedTransaction,
+    pending: PendingTransaction,
     image: MetadataImage,
 }
 
@@ -109,7 +109,7 @@ impl StateMachine {
             raft_log,
             applied: sidecar.applied.map(Into::into),
             membership: sidecar.membership.into(),
-            transaction: sidecar.staged.map(|staged| OpenTransaction { staged, image: images.before }),
+            transaction: sidecar.transaction.map(|pending| OpenTransaction { pending, image: images.before }),
             started: None,
             restarted_at: Offset(sidecar.restarted_at),
             snapshot: sidecar.snapshot,
@@ -142,7 +142,7 @@ impl StateMachine {
             end_offset: self.log.end().0,
             epochs: self.log.epochs().as_slice().iter().map(|(epoch, start)| (epoch.0, start.0)).collect(),
             restarted_at: self.restarted_at.0,
-            staged: self.transaction.as_ref().map(|transaction| transaction.staged.clone()),
+            transaction: self.transaction.as_ref().map(|transaction| transaction.pending.clone()),
             snapshot: self.snapshot.clone(),
             hold: self.hold.map(|hold| hold.0),
             watermark: self.watermark.map(Into::into),
@@ -159,7 +159,7 @@ impl StateMachine {
     /// The state for a snapshot taken now: the current one, or the one before an open transaction.
     pub(crate) fn snapshot_base(&self) -> SnapshotBase {
         match &self.transaction {
-            Some(open) => SnapshotBase { base: open.staged.before.clone(), image: open.image.clone() },
+            Some(open) => SnapshotBase { base: open.pending.before.clone(), image: open.image.clone() },
             None => SnapshotBase { base: self.base(), image: self.image().clone() },
         }
     }
@@ -193,10 +193,11 @@ impl StateMachine {
     /// announced, and is cut at the next open.
     pub(crate) fn apply(&mut self, entry: RaftEntry) -> Result<ApplyOutcome, ApplyError> {
         let term = entry.log_id.leader_id.term;
-        if self.transaction.as_ref().is_some_and(|open| open.staged.begin.term != term) {
+        if self.transaction.as_ref().is_some_and(|open| open.pending.begin.term != term) {
             tracing::info!(term, "the open transaction is discarded: a new term begins");
             self.transaction = None;
         }
+
         let answer = match &entry.payload {
             RaftPayload::Blank => ApplyOutcome::Nothing,
             RaftPayload::Membership(membership) => {
@@ -268,6 +269,7 @@ impl StateMachine {
             let present = self.image().position().epoch.0;
             return Ok(Err(BatchRefusal::Epoch { decided: proposed_epoch, present }));
         }
+
         let records = match decode_and_validate(epoch_of(term), proposed) {
             Ok(records) => records,
             Err(refusal) => return Ok(Err(refusal)),
@@ -276,6 +278,7 @@ impl StateMachine {
         if let Some(expected) = proposed.expected.filter(|expected| *expected != end) {
             return Ok(Err(BatchRefusal::Offset { expected, end }));
         }
+
         match proposed.txn {
             ProposedTxn::None => {
                 let bytes = self.with_offset_and_epoch(proposed, epoch_of(term));
@@ -284,7 +287,7 @@ impl StateMachine {
             ProposedTxn::Begin => Ok(self.begin_transaction(log_id, number)),
             ProposedTxn::In => {
                 let Some(open) = &mut self.transaction else { return Ok(Err(BatchRefusal::NoTransaction)) };
-                open.staged.batches = open.staged.batches.saturating_add(1);
+                open.pending.batches = open.pending.batches.saturating_add(1);
                 Ok(Ok(self.image().position()))
             }
             ProposedTxn::End { batches } => self.end_transaction(log_id, number, batches),
@@ -301,27 +304,28 @@ impl StateMachine {
         let before = self.base();
         let image = self.image().clone();
         let position = image.position();
-        let staged = StagedTransaction { begin: log_id.into(), batches: 1, before };
-        self.transaction = Some(OpenTransaction { staged, image });
+        let pending = PendingTransaction { begin: log_id.into(), batches: 1, before };
+        self.transaction = Some(OpenTransaction { pending, image });
         Ok(position)
     }
 
-    /// Writes the open transaction to the Kafka log, or discards all of it. `said` is the number of batches that its
-    /// End states.
+    /// Writes the open transaction to the Kafka log, or discards all of it. `declared` is the number of batches that
+    /// its End states.
     fn end_transaction(
         &mut self,
         log_id: LogId,
         number: usize,
-        said: u32,
+        declared: u32,
     ) -> Result<Result<Position, BatchRefusal>, ApplyError> {
         let Some(open) = self.transaction.take() else { return Ok(Err(BatchRefusal::NoTransaction)) };
-        let staged = open.staged.batches.saturating_add(1);
-        if staged != said {
-            return Ok(Err(BatchRefusal::TransactionIncomplete { staged, said }));
+        let received = open.pending.batches.saturating_add(1);
+        if received != declared {
+            return Ok(Err(BatchRefusal::TransactionIncomplete { received, declared }));
         }
+
         let mark = self.log.mark();
         let before = self.loader.clone();
-        let written = self.write_transaction(open.staged.begin, log_id.index, number, said)?;
+        let written = self.write_transaction(open.pending.begin, log_id.index, number, declared)?;
         if let Err(refusal) = &written {
             tracing::warn!(%refusal, "the transaction is discarded");
             self.log.cut_back(mark)?;

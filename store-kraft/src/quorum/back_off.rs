@@ -55,9 +55,9 @@ pub(crate) async fn back_off(raft: Raft, election_timeout: Duration) {
             None => metrics.changed().await.is_ok(),
             Some(factor) => {
                 raft.runtime_config().elect(false);
-                let news = metrics.wait_until(|now| now.current_term > term || now.current_leader.is_some());
-                let is_running = match tokio::time::timeout(election_timeout * factor, news).await {
-                    Ok(news) => news.is_ok(),
+                let progress = metrics.wait_until(|now| now.current_term > term || now.current_leader.is_some());
+                let is_running = match tokio::time::timeout(election_timeout * factor, progress).await {
+                    Ok(progress) => progress.is_ok(),
                     Err(_elapsed) => true,
                 };
                 raft.runtime_config().elect(true);

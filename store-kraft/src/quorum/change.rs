@@ -65,8 +65,8 @@ impl MemberChanges {
             let _turn = turn.lock().await;
             wait_for_lease(&raft).await;
             // Use the members that Raft itself uses at this moment, because its metrics may lag behind.
-            let due = raft.with_raft_state(|state| plan(state.membership_state.effective().membership())).await?;
-            match due {
+            let planned = raft.with_raft_state(|state| plan(state.membership_state.effective().membership())).await?;
+            match planned {
                 Some(change) => raft.change_membership(change, false).await.map(drop),
                 None => Ok(()),
             }
@@ -112,9 +112,9 @@ impl MembershipChanger<'_> {
         self.change(move |members| {
             // A quorum of one may have been formed without an address. Record this controller's now, so that the new
             // member can reach it.
-            let here = members.all.get(&own).filter(|here| here.address.is_empty())?;
-            let here = MemberAddress { address: own_address, ..here.clone() };
-            Some(ChangeMembers::SetNodes(BTreeMap::from([(raft_id(own), here)])))
+            let own_member = members.all.get(&own).filter(|own_member| own_member.address.is_empty())?;
+            let own_member = MemberAddress { address: own_address, ..own_member.clone() };
+            Some(ChangeMembers::SetNodes(BTreeMap::from([(raft_id(own), own_member)])))
         })
         .await?;
         self.change(move |members| {
@@ -141,7 +141,7 @@ impl MembershipChanger<'_> {
     ) -> Result<Option<DirectoryId>> {
         dialer.roster().invite(id);
         dialer.forget(id);
-        let asked = timeout(REACH_WITHIN, dialer.probe_directory_id(id, address, probe)).await;
+        let probed = timeout(REACH_WITHIN, dialer.probe_directory_id(id, address, probe)).await;
         dialer.roster().uninvite(id);
         let unreachable = |reason: String| {
             let message = format!(
@@ -149,7 +149,7 @@ impl MembershipChanger<'_> {
             );
             Error::not_applied(ErrorKind::Unavailable, message)
         };
-        match asked {
+        match probed {
             Ok(Ok(directory_id)) => Ok(directory_id),
             Ok(Err(error)) => Err(unreachable(error.to_string())),
             Err(_) => Err(unreachable(format!("{address} did not answer within {} s", REACH_WITHIN.as_secs()))),
@@ -158,14 +158,14 @@ impl MembershipChanger<'_> {
 
     /// Waits until member `id` has all entries that the log had when this was called.
     async fn wait_until_caught_up(&self, id: NodeId) -> Result<()> {
-        let raft = raft_id(id);
+        let raft_node_id = raft_id(id);
         let mut metrics = self.raft.metrics();
-        let wanted = metrics.borrow_watched().last_log_index.unwrap_or(0);
+        let target_index = metrics.borrow_watched().last_log_index.unwrap_or(0);
         let caught_up = metrics.wait_until(|now| {
-            let matched = now.replication.as_ref().map(|all| all.get(&raft).copied().flatten());
+            let matched = now.replication.as_ref().map(|all| all.get(&raft_node_id).copied().flatten());
             // Either this controller is no longer the leader, or the member has reached the end that the log had when
             // it was added.
-            matched.is_none_or(|matched| matched.is_some_and(|matched| matched.index >= wanted))
+            matched.is_none_or(|matched| matched.is_some_and(|matched| matched.index >= target_index))
         });
         let waited = timeout(CATCH_UP_WITHIN, caught_up).await;
         if waited.is_ok_and(|metrics| metrics.is_ok_and(|metrics| metrics.replication.is_some())) {
@@ -179,20 +179,20 @@ impl MembershipChanger<'_> {
 
     /// Removes the member `id`, whether it is a voter or not.
     pub(crate) async fn remove(&self, id: NodeId) -> Result<()> {
-        let (voter, member, voters) = {
+        let (is_voter, is_member, voter_count) = {
             let members = self.members.borrow();
             (members.voters.contains(&id), members.all.contains_key(&id), members.voters.len())
         };
-        if !member {
+        if !is_member {
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
                 format!("controller {id} is not a member of this quorum"),
             ));
         }
-        if voter && voters == 1 {
+        if is_voter && voter_count == 1 {
             return Err(invalid(format!("controller {id} is the only voter, and a quorum needs at least one")));
         }
-        if voter {
+        if is_voter {
             return self.change(move |_| Some(ChangeMembers::RemoveVoters([raft_id(id)].into()))).await;
         }
         self.change(move |_| Some(ChangeMembers::RemoveNodes([raft_id(id)].into()))).await

@@ -17,11 +17,12 @@ const ELECTION_PARTS: u64 = 5;
 /// The configuration of the controller with these `options`; `voters` are those in its log.
 pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) -> Result<Config> {
     let timeouts = options.peers.as_ref().map(|peers| peers.timeouts).unwrap_or_default();
-    let part = election_timeout_range(&timeouts, voter_rank(options.node_id, voters, options.peers.as_ref()));
+    let election_timeouts =
+        election_timeout_range(&timeouts, voter_rank(options.node_id, voters, options.peers.as_ref()));
     let config = Config {
         cluster_name: options.cluster_id.clone(),
-        election_timeout_min: part.start,
-        election_timeout_max: part.end,
+        election_timeout_min: election_timeouts.start,
+        election_timeout_max: election_timeouts.end,
         heartbeat_interval: millis(timeouts.heartbeat),
         // Snapshots depend on the size of the Kafka log, which openraft does not know.
         snapshot_policy: SnapshotPolicy::Never,
@@ -48,13 +49,14 @@ fn voter_rank(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions
     }
 }
 
-/// The milliseconds from which a voter chooses its election timeout. Each voter has its own part of the range, according to its place
-/// among the voters, so that two never split the votes, and the first needs only a short time to notice that the leader is gone.
-fn election_timeout_range(timeouts: &QuorumTimeouts, place: u64) -> Range<u64> {
+/// The milliseconds from which a voter chooses its election timeout. Each voter has its own part of the range,
+/// according to its rank among the voters, so that two never split the votes, and the first needs only a short time to
+/// notice that the leader is gone.
+fn election_timeout_range(timeouts: &QuorumTimeouts, rank: u64) -> Range<u64> {
     let min = millis(timeouts.election_min);
     let max = millis(timeouts.election_max);
     let length = ((max - min) / ELECTION_PARTS).max(1);
-    let start = (min + length * (place % ELECTION_PARTS)).min(max - 1);
+    let start = (min + length * (rank % ELECTION_PARTS)).min(max - 1);
     start..(start + length).min(max)
 }
 

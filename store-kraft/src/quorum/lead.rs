@@ -78,19 +78,19 @@ struct ObservedRaftState {
 impl LeadershipTracker {
     pub(crate) async fn run(mut self) {
         let mut metrics = self.raft.metrics();
-        let mut proposed_in = None;
-        let mut starting = JoinSet::new();
+        let mut start_proposed_in_term = None;
+        let mut start_proposals = JoinSet::new();
         let mut leads_since: Option<(u64, Instant)> = None;
         let mut snapshot = None;
-        let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
-        let mut resigned_in = None;
+        let mut member_change: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
+        let mut resigned_in_term = None;
 
         // Wake up regularly even without updates from Raft, for example while its disk hangs, to notice that the last
         // confirmation or message has become too old.
-        let mut ageing = tokio::time::interval(self.unconfirmed_max / 8);
-        ageing.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut recheck_timer = tokio::time::interval(self.unconfirmed_max / 8);
+        recheck_timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            let seen = {
+            let observed = {
                 let now = metrics.borrow_and_update();
                 if let Err(fatal) = &now.running_state {
                     self.health.stop(ErrorKind::Unavailable, fatal.to_string());
@@ -99,12 +99,12 @@ impl LeadershipTracker {
                 self.observe(&now)
             };
 
-            if seen.has_lease && proposed_in != Some(seen.term) {
-                proposed_in = Some(seen.term);
+            if observed.has_lease && start_proposed_in_term != Some(observed.term) {
+                start_proposed_in_term = Some(observed.term);
                 let raft = self.raft.clone();
-                let term = seen.term;
-                let start = self.leader_start_proposal(&seen.members);
-                starting.spawn(async move { (term, raft.client_write(start).await) });
+                let term = observed.term;
+                let start = self.leader_start_proposal(&observed.members);
+                start_proposals.spawn(async move { (term, raft.client_write(start).await) });
             }
 
             let (started, snapshot_due) = {
@@ -116,48 +116,48 @@ impl LeadershipTracker {
                 self.health.stop(ErrorKind::Unavailable, "Raft has stopped");
                 return;
             }
-            if snapshot != seen.snapshot {
-                let before = std::mem::replace(&mut snapshot, seen.snapshot);
-                self.purge(before, &seen).await;
+            if snapshot != observed.snapshot {
+                let before = std::mem::replace(&mut snapshot, observed.snapshot);
+                self.purge(before, &observed).await;
             }
 
             leads_since = match leads_since {
-                _ if !seen.leads => None,
-                Some((term, since)) if term == seen.term => Some((term, since)),
-                _ => Some((seen.term, Instant::now())),
+                _ if !observed.leads => None,
+                Some((term, since)) if term == observed.term => Some((term, since)),
+                _ => Some((observed.term, Instant::now())),
             };
-            let resigns = seen.leads && *self.resigning.borrow_and_update() == Some(seen.term);
+            let resigns = observed.leads && *self.resigning.borrow_and_update() == Some(observed.term);
             if resigns
-                && resigned_in.replace(seen.term) != Some(seen.term)
-                && let Some(successor) = self.choose_successor(&seen.members)
+                && resigned_in_term.replace(observed.term) != Some(observed.term)
+                && let Some(successor) = self.choose_successor(&observed.members)
             {
                 // If that voter does not take over within an election timeout, there is an ordinary election. This fails only if Raft
                 // has stopped, which shows in the metrics.
                 _ = self.raft.trigger().transfer_leader(successor).await;
             }
 
-            if seen.members_applied {
-                self.committed_log_id = seen.members.log_id();
+            if observed.members_applied {
+                self.committed_log_id = observed.members.log_id();
             }
-            self.publish_members(&seen.members);
-            let begun = started == Some(StartedLeader { leader: self.own, epoch: epoch_of(seen.term) });
-            if seen.leads && begun && changing.as_ref().is_none_or(JoinHandle::is_finished) {
-                changing = self.spawn_due_member_change(&seen);
+            self.publish_members(&observed.members);
+            let has_started = started == Some(StartedLeader { leader: self.own, epoch: epoch_of(observed.term) });
+            if observed.leads && has_started && member_change.as_ref().is_none_or(JoinHandle::is_finished) {
+                member_change = self.spawn_due_member_change(&observed);
             }
-            self.publish(&seen, started, leads_since.map(|(_, since)| since), resigns);
+            self.publish(&observed, started, leads_since.map(|(_, since)| since), resigns);
 
             let goes_on = tokio::select! {
                 changed = metrics.changed() => changed.is_ok(),
                 changed = self.view.changed() => changed.is_ok(),
                 changed = self.resigning.changed() => changed.is_ok(),
-                Some(started) = starting.join_next() => {
+                Some(started) = start_proposals.join_next() => {
                     // The lease expired before Raft took the proposal, so the entry was not written.
                     if let Ok((term, Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))))) = started {
-                        proposed_in = proposed_in.filter(|proposed| *proposed != term);
+                        start_proposed_in_term = start_proposed_in_term.filter(|proposed| *proposed != term);
                     }
                     true
                 }
-                _ = ageing.tick(), if seen.leader.is_some() => true,
+                _ = recheck_timer.tick(), if observed.leader.is_some() => true,
             };
             if !goes_on {
                 return;
@@ -185,12 +185,12 @@ impl LeadershipTracker {
 
     /// The voter that is best suited to lead next: it answers, reaches ZooKeeper, and has most of the log.
     fn choose_successor(&self, members: &QuorumMembers) -> Option<RaftNodeId> {
-        let news = self.roster.as_ref()?.describe_members();
+        let statuses = self.roster.as_ref()?.describe_members();
         let metrics = self.raft.metrics().borrow_watched().clone();
         let patience = Duration::from_millis(self.raft.config().election_timeout_min);
         let rank = |id: &&NodeId| {
             let answered_at = metrics.heartbeat.as_ref().and_then(|all| *all.get(&raft_id(**id))?);
-            let announced = news.get(*id).and_then(|news| news.as_ref()?.announced.as_ref()?.announcement());
+            let announced = statuses.get(*id).and_then(|status| status.as_ref()?.announced.as_ref()?.announcement());
             (
                 answered_at.is_some_and(|at| openraft::Instant::elapsed(&at.into_inner()) < patience),
                 announced.is_some_and(|announcement| announcement.zookeeper_reachable == Some(true)),
@@ -208,8 +208,8 @@ impl LeadershipTracker {
 
     /// Purges the entries of Raft's log that a snapshot covers: all of them if no other member needs them, otherwise
     /// only those up to the previous snapshot, so that a member that lags slightly behind does not need a snapshot.
-    async fn purge(&self, before: Option<LogId>, seen: &ObservedRaftState) {
-        let covered = if seen.members.all.len() > 1 { before } else { seen.snapshot };
+    async fn purge(&self, previous_snapshot: Option<LogId>, observed: &ObservedRaftState) {
+        let covered = if observed.members.all.len() > 1 { previous_snapshot } else { observed.snapshot };
         if let Some(covered) = covered {
             // This fails only if Raft has stopped, which shows in the metrics.
             let _ = self.raft.trigger().purge_log(covered.index).await;
@@ -218,15 +218,15 @@ impl LeadershipTracker {
 
     /// Starts the change of the membership that a new leader has to make, if any: a log without an id gets one, and an
     /// interrupted change of the voters is completed. If this fails, the next leader tries again.
-    fn spawn_due_member_change(&self, seen: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
-        let known = MemberKnowledge { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
-        let due = seen.half_done || known.fill_in_missing_ids(&seen.members).is_some();
+    fn spawn_due_member_change(&self, observed: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
+        let knowledge = MemberKnowledge { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
+        let due = observed.half_done || knowledge.fill_in_missing_ids(&observed.members).is_some();
         if !due {
             return None;
         }
         Some(self.changes.spawn_change(move |membership| match joint_target_voters(membership) {
             Some(voters) => Some(ChangeMembers::ReplaceAllVoters(voters)),
-            None => known.fill_in_missing_ids(&membership.into()).map(ChangeMembers::SetNodes),
+            None => knowledge.fill_in_missing_ids(&membership.into()).map(ChangeMembers::SetNodes),
         }))
     }
 
@@ -236,53 +236,53 @@ impl LeadershipTracker {
             roster.set_members(addresses, self.committed_log_id);
         }
         self.members.send_if_modified(|present| {
-            let news = present != members;
-            if news {
+            let has_changed = present != members;
+            if has_changed {
                 *present = members.clone();
             }
-            news
+            has_changed
         });
     }
 
     /// Publishes the leader and the epoch, and whether this member is the active leader, which may append.
     fn publish(
         &self,
-        seen: &ObservedRaftState,
+        observed: &ObservedRaftState,
         started: Option<StartedLeader>,
         leads_since: Option<Instant>,
         resigns: bool,
     ) {
-        let epoch = epoch_of(seen.term);
+        let epoch = epoch_of(observed.term);
         // openraft's leader continues until it hears of another one, but must not stay active for ever if it is cut off
-        // from the others. `confirmed` is how long ago a majority last confirmed it or, if that is more recent, elected
-        // it.
-        let confirmed = match (seen.members.voters.len(), leads_since) {
+        // from the others. `confirmed_ago` is how long ago a majority last confirmed it or, if that is more recent,
+        // elected it.
+        let confirmed_ago = match (observed.members.voters.len(), leads_since) {
             (0 | 1, _) | (_, None) => Duration::ZERO,
-            (_, Some(since)) => seen.confirmed.unwrap_or(Duration::MAX).min(since.elapsed()),
+            (_, Some(since)) => observed.confirmed.unwrap_or(Duration::MAX).min(since.elapsed()),
         };
-        let alone = confirmed > self.unconfirmed_max;
+        let is_cut_off = confirmed_ago > self.unconfirmed_max;
 
-        let begun = started == Some(StartedLeader { leader: self.own, epoch });
+        let has_started = started == Some(StartedLeader { leader: self.own, epoch });
         // The active leader must know the log's id: the first leader sets it, and acts once that is committed.
-        let named = seen.members.log_id().is_some() && seen.members_applied;
+        let has_log_id = observed.members.log_id().is_some() && observed.members_applied;
         let present = *self.leadership.borrow();
-        let acts = present.active && present.epoch == epoch;
+        let is_already_active = present.active && present.epoch == epoch;
         // No leader becomes active on a sealed log. The leader that seals it is already active, and stays so to
         // complete its work.
-        let may_begin = named && !seen.members.sealed();
-        let keeps_leadership = seen.leads && !alone && !resigns;
-        let may_act = begun && (may_begin || acts);
+        let may_begin = has_log_id && !observed.members.sealed();
+        let keeps_leadership = observed.leads && !is_cut_off && !resigns;
+        let may_act = has_started && (may_begin || is_already_active);
         let active = keeps_leadership && may_act;
 
-        let leader = seen.leader.filter(|id| !alone && !resigns && !self.is_silent(*id));
+        let leader = observed.leader.filter(|id| !is_cut_off && !resigns && !self.is_silent(*id));
         let latest = LeaderAndEpoch { leader, epoch, active };
         self.leadership.send_if_modified(|present| {
             // Epochs never go back, and metrics may lag behind what was already published.
             if latest == *present || latest.epoch < present.epoch {
                 return false;
             }
-            if alone && present.active {
-                tracing::warn!(%epoch, "no majority has confirmed this controller as leader for {} ms", confirmed.as_millis());
+            if is_cut_off && present.active {
+                tracing::warn!(%epoch, "no majority has confirmed this controller as leader for {} ms", confirmed_ago.as_millis());
             }
             *present = latest;
             true
@@ -313,15 +313,15 @@ impl MemberKnowledge {
     /// ones.
     fn fill_in_missing_ids(&self, members: &QuorumMembers) -> Option<BTreeMap<RaftNodeId, MemberAddress>> {
         let log_id = Some(members.log_id().unwrap_or(self.directory_id));
-        let named = members.all.iter().map(|(id, member)| {
+        let completed = members.all.iter().map(|(id, member)| {
             let directory_id = member.directory_id.or_else(|| self.directory_of(*id));
             (*id, MemberAddress { directory_id, log_id, ..member.clone() })
         });
-        let named: BTreeMap<NodeId, MemberAddress> = named.collect();
-        if named == members.all {
+        let completed: BTreeMap<NodeId, MemberAddress> = completed.collect();
+        if completed == members.all {
             return None;
         }
-        Some(named.into_iter().map(|(id, member)| (raft_id(id), member)).collect())
+        Some(completed.into_iter().map(|(id, member)| (raft_id(id), member)).collect())
     }
 }
 

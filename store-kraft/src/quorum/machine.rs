@@ -305,11 +305,12 @@ impl MachineWorker {
             }
             answers.push(answer);
         }
+
         // Save a change of the members at once, because it is rare, and other code reads the members from the sidecar.
         // Save a new migration state too, because a controller that restarts without a leader applies nothing, and must
         // still know whether its log has the copy.
-        let has_advanced = self.state.image().zk_migration_state() != migration_state;
-        if members_changed || has_advanced || self.since_sidecar >= self.limits.sidecar_every {
+        let has_new_migration_state = self.state.image().zk_migration_state() != migration_state;
+        if members_changed || has_new_migration_state || self.since_sidecar >= self.limits.sidecar_every {
             self.save()?;
         }
         self.publish();
@@ -388,6 +389,7 @@ impl MachineWorker {
         let size = |path: PathBuf| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
         let mut total = self.state.log.segments().bytes();
         total += list_snapshots(&dir)?.iter().map(|id| size(dir.join(id.file_name()))).sum::<u64>();
+
         while total > self.limits.retention {
             let Some(oldest) = snapshots.next() else { break };
             let Some(next) = snapshots.peek() else { break };
@@ -422,8 +424,9 @@ impl MachineWorker {
         self.recent.keep(&image);
         let log = &self.state.log;
         let epochs = log.epochs().as_slice().to_vec();
-        let began = log.epoch_start_times().clone();
-        let extent = LogExtent { epochs, end_offset: log.end(), epoch_start_times: began };
+        let epoch_start_times = log.epoch_start_times().clone();
+        let extent = LogExtent { epochs, end_offset: log.end(), epoch_start_times };
+
         // The watermark is published before the view, because the view makes a new leader active, and that leader's
         // first claim must compare ZooKeeper with the committed watermark.
         if let Some(committed) = self.state.watermark {

@@ -131,8 +131,8 @@ pub(crate) enum BatchRefusal {
     Offset { expected: i64, end: i64 },
     #[error("no transaction is open in this epoch: it was never begun, or was discarded")]
     NoTransaction,
-    #[error("the transaction has {staged} batches, but its end record says {said}; all of it was discarded")]
-    TransactionIncomplete { staged: u32, said: u32 },
+    #[error("the transaction has {received} batches, but its end record says {declared}; all of it was discarded")]
+    TransactionIncomplete { received: u32, declared: u32 },
     #[error("the transaction was discarded: {0}")]
     TransactionDiscarded(String),
     #[error("the batch can't be written: {0}")]

@@ -154,14 +154,13 @@ impl AppendQueue {
 impl AppendProposer {
     pub(crate) async fn run(mut self) {
         let mut queue = AppendQueue::default();
-        // Whether more appends can arrive.
-        let mut open = true;
-        // Whether the leadership is still being published.
-        let mut followed = true;
-        while open || !queue.is_idle() {
+        let mut accepts_appends = true;
+        let mut is_leadership_published = true;
+        while accepts_appends || !queue.is_idle() {
             while let Ok(arriving) = self.arriving.try_recv() {
                 queue.take_in(arriving);
             }
+
             while queue.in_flight.len() < IN_FLIGHT_MAX && !queue.waiting.is_empty() {
                 let group = take_group(&mut queue.waiting);
                 let size = group.len();
@@ -170,14 +169,15 @@ impl AppendProposer {
                     None => queue.note_answered(size),
                 }
             }
+
             tokio::select! {
-                arrived = self.arriving.recv(), if open => match arrived {
+                arrived = self.arriving.recv(), if accepts_appends => match arrived {
                     Some(arriving) => queue.take_in(arriving),
-                    None => open = false,
+                    None => accepts_appends = false,
                 },
-                changed = self.leadership.changed(), if followed => {
-                    followed = changed.is_ok();
-                    if !followed || !self.leadership.borrow().active {
+                changed = self.leadership.changed(), if is_leadership_published => {
+                    is_leadership_published = changed.is_ok();
+                    if !is_leadership_published || !self.leadership.borrow().active {
                         self.fail_in_flight(&mut queue);
                     }
                 }
@@ -197,17 +197,17 @@ impl AppendProposer {
     /// Passes a group to Raft, unless it was decided under another epoch than the one in which this member is the
     /// leader.
     async fn propose(&self, group: Vec<QueuedAppend>) -> Option<InFlightEntry> {
-        let decided = group.first()?.epoch;
+        let group_epoch = group.first()?.epoch;
         let mut leadership = self.leadership.clone();
         tokio::select! {
             biased;
             () = wait_for_lease(&self.raft) => {}
-            _ = leadership.wait_for(|now| active_epoch(*now) != Some(decided)) => {}
+            _ = leadership.wait_for(|now| active_epoch(*now) != Some(group_epoch)) => {}
         }
         let active = active_epoch(*self.leadership.borrow());
-        if active != Some(decided) {
+        if active != Some(group_epoch) {
             for waiting in group {
-                let _ = waiting.answer.send(Err(fenced(decided, active)));
+                let _ = waiting.answer.send(Err(fenced(group_epoch, active)));
             }
             return None;
         }
@@ -215,7 +215,7 @@ impl AppendProposer {
         let (batches, answers) =
             group.into_iter().map(|waiting| (waiting.batch, (waiting.since, waiting.answer))).unzip();
         let (responder, written) = ProgressResponder::complete_only();
-        match self.raft.client_write_ff(RaftProposal::Append { epoch: decided.0, batches }, Some(responder)).await {
+        match self.raft.client_write_ff(RaftProposal::Append { epoch: group_epoch.0, batches }, Some(responder)).await {
             Ok(()) => Some(InFlightEntry { written, answers }),
             Err(fatal) => {
                 self.health.stop(ErrorKind::Unavailable, fatal.to_string());

@@ -34,10 +34,10 @@ impl RecentImages {
         }
         images.push_back(image.clone());
         if images.len() > KEPT_MAX {
-            let end = |number: usize| images.get(number).map_or(0, |image| image.position().end_offset.0);
-            let least = (1..images.len() - 1).min_by_key(|number| end(number + 1) - end(number - 1));
-            if let Some(number) = least {
-                images.remove(number);
+            let end = |index: usize| images.get(index).map_or(0, |image| image.position().end_offset.0);
+            let most_dispensable = (1..images.len() - 1).min_by_key(|index| end(index + 1) - end(index - 1));
+            if let Some(index) = most_dispensable {
+                images.remove(index);
             }
         }
     }

@@ -40,8 +40,8 @@ impl QuorumStatus {
     /// Whether more than half of the voters have been heard from recently, including this one if it is a voter.
     pub fn has_majority(&self) -> bool {
         let voters = self.members.iter().filter(|member| member.voter).count();
-        let heard = voters - self.silent_voters().len();
-        heard > voters / 2
+        let responsive = voters - self.silent_voters().len();
+        responsive > voters / 2
     }
 }
 

@@ -164,9 +164,10 @@ fn verify_and_store_snapshot(machine: &MachineHandle, mut received: File, id: Sn
         machine.disk.create(&target).map_err(io::Error::other)?;
         return Ok(MetadataImage::empty());
     }
+
     received.seek(SeekFrom::Start(0))?;
     let part = machine.layout.partition().join(format!("{}.part", id.file_name()));
-    let mut copied = || {
+    let mut copy_and_verify = || {
         let mut file = File::options().write(true).create(true).truncate(true).mode(PRIVATE_FILE).open(&part)?;
         std::io::copy(&mut received, &mut file).and_then(|_| file.sync_all())?;
         let image =
@@ -174,5 +175,5 @@ fn verify_and_store_snapshot(machine: &MachineHandle, mut received: File, id: Sn
         machine.disk.rename(&part, &target).map_err(io::Error::other)?;
         Ok(image)
     };
-    copied().inspect_err(|_: &io::Error| drop(machine.disk.remove(&part)))
+    copy_and_verify().inspect_err(|_: &io::Error| drop(machine.disk.remove(&part)))
 }

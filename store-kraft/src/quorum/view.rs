@@ -5,6 +5,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
 
 use super::apply::StartedLeader;
+
 /// The applied state at one moment. Readers of the log must not look beyond its end.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AppliedView {

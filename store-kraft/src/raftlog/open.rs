@@ -48,7 +48,7 @@ impl OpenedRaftLog {
         let purged: Option<StoredLogId> = sealed_file::read(&writer::purged_path(dir), ValueKind::Purged)?;
         let purged: Option<LogId> = purged.map(Into::into);
         let (synced, mark) = SyncedFile::open(disk, &writer::synced_path(dir))?;
-        let first_indexes = segment_firsts(dir)?;
+        let first_indexes = list_first_indexes(dir)?;
 
         let mut segments = VecDeque::new();
         let mut torn = None;
@@ -66,7 +66,7 @@ impl OpenedRaftLog {
                 reason: reason.to_string(),
             })?;
 
-            let segment = RaftSegment { first: *first, file, frame_locations: scanned.places };
+            let segment = RaftSegment { first: *first, file, frame_locations: scanned.frame_locations };
             if let Some(FrameFlaw::Unreadable(reason)) = scanned.flaw {
                 return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
             } else if let Some(FrameFlaw::Torn(reason)) = scanned.flaw {
@@ -114,11 +114,11 @@ impl OpenedRaftLog {
 /// Checks that a segment starts where the previous one ended, except for entries that were purged in between.
 fn check_follows(path: &Path, first: u64, expected: Option<u64>, purged: Option<LogId>) -> Result<(), FileDamage> {
     let purged_end = purged.map_or(0, |purged| purged.index + 1);
-    let sound = match expected {
+    let follows = match expected {
         Some(expected) => first == expected || (first > expected && first <= purged_end),
         None => first <= purged_end,
     };
-    if sound {
+    if follows {
         return Ok(());
     }
     let expected = expected.unwrap_or(0).max(purged_end);
@@ -171,7 +171,7 @@ fn check_torn(bytes: &[u8], place: &FileDamage, synced: u64) -> Result<(), FileD
 }
 
 struct SegmentScan {
-    places: Vec<FrameLocation>,
+    frame_locations: Vec<FrameLocation>,
     /// The position after the last valid frame (exclusive).
     end: u64,
     /// Why there is no frame after it, unless the segment ends there.
@@ -188,7 +188,7 @@ enum FrameFlaw {
 
 /// Reads a segment's frames. An error means that the file is not a segment at all.
 fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
-    let mut scanned = SegmentScan { places: Vec::new(), end: 0, flaw: None };
+    let mut scanned = SegmentScan { frame_locations: Vec::new(), end: 0, flaw: None };
     let Some(mut rest) = bytes.strip_prefix(&SEGMENT_MAGIC) else {
         // The file is created and then its first bytes are written, so either may be all that reached the disk.
         if SEGMENT_MAGIC.starts_with(bytes) || bytes.iter().all(|byte| *byte == 0) {
@@ -199,14 +199,14 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
     };
     scanned.end = SEGMENT_MAGIC.len() as u64;
     while !rest.is_empty() {
-        match parse_frame_location(rest, scanned.end, first + scanned.places.len() as u64) {
-            Ok((place, size)) => {
-                scanned.places.push(place);
+        match parse_frame_location(rest, scanned.end, first + scanned.frame_locations.len() as u64) {
+            Ok((location, size)) => {
+                scanned.frame_locations.push(location);
                 scanned.end += size;
                 rest = usize::try_from(size).ok().and_then(|size| rest.get(size..)).unwrap_or_default();
             }
-            Err(unsound) => {
-                scanned.flaw = Some(unsound);
+            Err(flaw) => {
+                scanned.flaw = Some(flaw);
                 break;
             }
         }
@@ -227,12 +227,12 @@ fn parse_frame_location(bytes: &[u8], position: u64, index: u64) -> Result<(Fram
         let found = entry.log_id.index;
         return Err(FrameFlaw::Torn(format!("found entry {found} of Raft's log where entry {index} is expected")));
     }
-    let place = FrameLocation { term: entry.log_id.leader_id.term, position, size: frame.entry.len() as u32 };
-    Ok((place, frame.size()))
+    let location = FrameLocation { term: entry.log_id.leader_id.term, position, size: frame.entry.len() as u32 };
+    Ok((location, frame.size()))
 }
 
 /// The index of the first entry of each segment in `dir`, ascending.
-fn segment_firsts(dir: &Path) -> Result<Vec<u64>, LogError> {
+fn list_first_indexes(dir: &Path) -> Result<Vec<u64>, LogError> {
     let mut first_indexes = Vec::new();
     for entry in std::fs::read_dir(dir).context("list", dir)? {
         let name = entry.context("list", dir)?.file_name();

@@ -21,7 +21,7 @@ use crate::health::LogHealth;
 use crate::quorum::types::{LogId, RaftEntry, RaftTypes, RaftVote};
 
 /// The maximum size of the groups in which entries are sent to other members; a larger entry is sent alone.
-const BYTES_AT_ONCE: u64 = 1 << 20;
+const REPLICATION_BYTES_MAX: u64 = 1 << 20;
 
 /// Raft's log. Clones use the same log; its thread ends when the last of them is dropped.
 #[derive(Debug, Clone)]
@@ -46,16 +46,16 @@ impl RaftLogStore {
     ) -> io::Result<(Self, JoinHandle<()>)> {
         let OpenedRaftLog { files, state, vote, .. } = opened;
         let table = Arc::new(RaftLogTable::new(state));
-        let (orders, receiver) = mpsc::channel();
-        let shared = Arc::clone(&table);
-        let failure = health.clone();
+        let (commands, receiver) = mpsc::channel();
+        let writer_table = Arc::clone(&table);
+        let writer_health = health.clone();
         let run = move || {
-            writer::run(files, &shared, receiver, &failure);
+            writer::run(files, &writer_table, receiver, &writer_health);
             // No other process can open the directory while this thread may still write.
             drop(lock);
         };
         let thread = std::thread::Builder::new().name("raft-log".to_owned()).spawn(run)?;
-        Ok((Self { commands: orders, table, vote: Arc::new(Mutex::new(vote)), health, durable: None }, thread))
+        Ok((Self { commands, table, vote: Arc::new(Mutex::new(vote)), health, durable: None }, thread))
     }
 
     /// Makes a purge wait until the applied state that includes the purged entries is durable. openraft purges the log
@@ -75,9 +75,9 @@ impl RaftLogStore {
         Arc::clone(&self.table)
     }
 
-    async fn run_command(&self, order: impl FnOnce(writer::WriterReply) -> WriterCommand) -> io::Result<()> {
+    async fn run_command(&self, command: impl FnOnce(writer::WriterReply) -> WriterCommand) -> io::Result<()> {
         let (answer, answered) = oneshot::channel();
-        self.commands.send(order(answer)).map_err(|_| stopped())?;
+        self.commands.send(command(answer)).map_err(|_| stopped())?;
         answered.await.map_err(|_| stopped())?.map_err(io::Error::other)
     }
 }
@@ -114,13 +114,13 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
         }
         let table = Arc::clone(&self.table);
         let read = move || present.map(|index| table.read(index)).collect::<Result<Vec<_>, _>>();
-        tokio::task::spawn_blocking(read).await?.map_err(|unread| {
-            let kind = match &unread {
+        tokio::task::spawn_blocking(read).await?.map_err(|error| {
+            let kind = match &error {
                 EntryError::Disk(_) => ErrorKind::Unavailable,
                 EntryError::Damage(_) | EntryError::Missing(_) => ErrorKind::Corrupt,
             };
-            self.health.stop(kind, unread.to_string());
-            io::Error::other(unread)
+            self.health.stop(kind, error.to_string());
+            io::Error::other(error)
         })
     }
 
@@ -129,7 +129,7 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        let end = self.table.end_within(start, end, BYTES_AT_ONCE);
+        let end = self.table.end_within(start, end, REPLICATION_BYTES_MAX);
         self.try_get_log_entries(start..end).await
     }
 }

@@ -17,7 +17,7 @@ pub(super) struct SyncedPosition {
 }
 
 /// The size of the file: the segment and the position, with eight bytes each, and their CRC-32C.
-const LEN: usize = 20;
+const FILE_LEN: usize = 20;
 
 #[derive(Debug)]
 pub(super) struct SyncedFile {
@@ -39,18 +39,18 @@ impl SyncedFile {
 
     /// Raises the mark after a sync.
     pub(super) fn raise(&self, mark: SyncedPosition) -> DiskResult<()> {
-        self.file.write_at(&bytes(mark), 0)
+        self.file.write_at(&encode(mark), 0)
     }
 
     /// Lowers the mark durably, before the data after it is removed.
     pub(super) fn lower(&self, mark: SyncedPosition) -> DiskResult<()> {
-        self.file.write_at(&bytes(mark), 0)?;
+        self.file.write_at(&encode(mark), 0)?;
         self.file.sync()
     }
 }
 
-fn bytes(mark: SyncedPosition) -> [u8; LEN] {
-    let mut bytes = [0; LEN];
+fn encode(mark: SyncedPosition) -> [u8; FILE_LEN] {
+    let mut bytes = [0; FILE_LEN];
     let (numbers, crc) = bytes.split_at_mut(16);
     let (segment, position) = numbers.split_at_mut(8);
     segment.copy_from_slice(&mark.segment.to_be_bytes());

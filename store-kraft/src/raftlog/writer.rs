@@ -19,6 +19,9 @@ use crate::health::LogHealth;
 use crate::quorum::types::{LogId, RaftEntry, RaftVote};
 use crate::sealed_file::{self, ChecksummedFileError};
 
+/// How much of the write buffer's memory is kept between flushes.
+const BUFFER_BYTES_KEPT: usize = 1 << 20;
+
 /// Why Raft's log could not be written. Nothing may be written after such an error: see [`DiskFile::sync`].
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RaftLogWriteError {
@@ -90,9 +93,18 @@ pub(super) struct RaftLogFiles {
     dir: PathBuf,
     segment_bytes: u64,
     synced: SyncedFile,
-    /// The last segment: the index of its first entry, its file, and its length in bytes.
-    last: Option<(u64, DiskFile, u64)>,
+    last: Option<LastSegment>,
     buffer: Vec<u8>,
+}
+
+/// The segment that entries are appended to.
+#[derive(Debug)]
+struct LastSegment {
+    /// The index of its first entry.
+    first: u64,
+    file: DiskFile,
+    /// Its length in bytes.
+    length: u64,
 }
 
 impl RaftLogFiles {
@@ -111,7 +123,7 @@ impl RaftLogFiles {
         }
         segment.file.sync()?;
         self.disk.sync_dir(&self.dir)?;
-        self.last = Some((segment.first, segment.file.clone(), length));
+        self.last = Some(LastSegment { first: segment.first, file: segment.file.clone(), length });
         self.synced.raise(SyncedPosition { segment: segment.first, position: length })
     }
 
@@ -124,15 +136,15 @@ impl RaftLogFiles {
             return Err(RaftLogWriteError::Gap { found: first, expected });
         }
         let follows = table.with(|state| state.segments.back().is_some_and(|last| last.end() == first));
-        let full = self.last.as_ref().is_none_or(|(_, _, length)| *length >= self.segment_bytes);
+        let full = self.last.as_ref().is_none_or(|last| last.length >= self.segment_bytes);
         if full || !follows {
             self.roll(table, first)?;
         }
 
-        let Some((segment, file, length)) = &mut self.last else { return Ok(()) };
+        let Some(LastSegment { first: segment, file, length }) = &mut self.last else { return Ok(()) };
         let flush_start = *length;
         self.buffer.clear();
-        let mut places = Vec::with_capacity(entries.len());
+        let mut locations = Vec::with_capacity(entries.len());
         let mut sizes = Vec::with_capacity(entries.len());
         for (expected, entry) in (first..).zip(entries) {
             let index = entry.log_id.index;
@@ -141,7 +153,7 @@ impl RaftLogFiles {
             }
             let bytes = entry::encode(entry).map_err(|source| RaftLogWriteError::Encode { index, source })?;
             let position = flush_start + self.buffer.len() as u64;
-            places.push(FrameLocation { term: entry.log_id.leader_id.term, position, size: bytes.len() as u32 });
+            locations.push(FrameLocation { term: entry.log_id.leader_id.term, position, size: bytes.len() as u32 });
             sizes.push(bytes.len());
             frame::put(&mut self.buffer, flush_start, &bytes);
         }
@@ -151,10 +163,11 @@ impl RaftLogFiles {
         *length += self.buffer.len() as u64;
         self.synced.raise(SyncedPosition { segment: *segment, position: *length })?;
         // After a large flush, don't keep its buffer for many small ones.
-        self.buffer.shrink_to(1 << 20);
+        self.buffer.shrink_to(BUFFER_BYTES_KEPT);
+
         table.change(|state| {
             if let Some(last) = state.segments.back_mut() {
-                last.frame_locations.extend(places);
+                last.frame_locations.extend(locations);
             }
             for (entry, size) in entries.iter().zip(sizes) {
                 state.remember(entry.clone(), size);
@@ -173,7 +186,7 @@ impl RaftLogFiles {
             state.segments.push_back(RaftSegment { first, file: file.clone(), frame_locations: Vec::new() });
             state.forget_from(first);
         });
-        self.last = Some((first, file, SEGMENT_MAGIC.len() as u64));
+        self.last = Some(LastSegment { first, file, length: SEGMENT_MAGIC.len() as u64 });
         Ok(())
     }
 
@@ -182,6 +195,7 @@ impl RaftLogFiles {
         let cut = table.with(|state| state.locate(index).map(|(segment, place)| (segment.first, place.position)));
         let Some((segment, position)) = cut else { return Ok(()) };
         self.synced.lower(SyncedPosition { segment, position })?;
+
         // Remove later segments first, from the last one backwards, so that a crash in between leaves no gap in the
         // log.
         while let Some(last) = table.change(|state| match state.segments.back() {
@@ -191,6 +205,7 @@ impl RaftLogFiles {
             self.disk.remove(last.file.path())?;
             self.disk.sync_dir(&self.dir)?;
         }
+
         let file = table.change(|state| {
             state.forget_from(index);
             let last = state.segments.back_mut()?;
@@ -200,7 +215,7 @@ impl RaftLogFiles {
         if let Some(file) = file {
             file.set_len(position)?;
             file.sync()?;
-            self.last = Some((segment, file, position));
+            self.last = Some(LastSegment { first: segment, file, length: position });
         }
         Ok(())
     }
@@ -246,16 +261,16 @@ pub(super) type WriterReply = tokio::sync::oneshot::Sender<Result<(), Arc<RaftLo
 pub(super) fn run(
     mut files: RaftLogFiles,
     table: &RaftLogTable,
-    orders: std::sync::mpsc::Receiver<WriterCommand>,
+    commands: std::sync::mpsc::Receiver<WriterCommand>,
     health: &LogHealth,
 ) {
     let mut failed: Option<Arc<RaftLogWriteError>> = None;
-    for order in orders {
+    for command in commands {
         let mut carry_out = |work: &dyn Fn(&mut RaftLogFiles) -> Result<(), RaftLogWriteError>| match &failed {
             Some(error) => Err(Arc::clone(error)),
             None => work(&mut files).map_err(Arc::new),
         };
-        let (answer, result) = match order {
+        let (answer, result) = match command {
             WriterCommand::Append(entries, answer) => (answer, carry_out(&|files| files.append(table, &entries))),
             WriterCommand::Truncate(index, answer) => (answer, carry_out(&|files| files.truncate(table, index))),
             WriterCommand::Purge(upto, answer) => (answer, carry_out(&|files| files.purge(table, upto))),

@@ -23,7 +23,8 @@ const READS_MAX: u32 = 3;
 /// # Errors
 /// ZooKeeper can't be reached, or refuses a read.
 pub async fn read_backup(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<ZkBackup> {
-    Ok(read(connector, origin, 1, AccessListMode::Read).await?.0)
+    let (backup, _) = read_until_stable(connector, origin, 1, AccessListMode::Read).await?;
+    Ok(backup)
 }
 
 /// Like [`read_backup`], but without access lists. That is faster, because each list takes a request of its own.
@@ -31,7 +32,8 @@ pub async fn read_backup(connector: &dyn ZkConnector, origin: BackupOrigin) -> R
 /// # Errors
 /// As [`read_backup`].
 pub async fn read_backup_without_lists(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<ZkBackup> {
-    Ok(read(connector, origin, 1, AccessListMode::LeftOut).await?.0)
+    let (backup, _) = read_until_stable(connector, origin, 1, AccessListMode::LeftOut).await?;
+    Ok(backup)
 }
 
 /// Reads everything repeatedly, at most three times, until two reads in a row are the same, so that all znodes are from
@@ -40,7 +42,7 @@ pub async fn read_backup_without_lists(connector: &dyn ZkConnector, origin: Back
 /// # Errors
 /// As [`read_backup`].
 pub async fn read_backup_at_rest(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<(ZkBackup, Vec<String>)> {
-    read(connector, origin, READS_MAX, AccessListMode::Read).await
+    read_until_stable(connector, origin, READS_MAX, AccessListMode::Read).await
 }
 
 /// Whether access lists are read.
@@ -50,7 +52,9 @@ enum AccessListMode {
     LeftOut,
 }
 
-async fn read(
+/// Reads all znodes until two reads in a row are the same, at most `reads_max` times. Returns the last read, and the
+/// paths in which it differs from the read before.
+async fn read_until_stable(
     connector: &dyn ZkConnector,
     origin: BackupOrigin,
     reads_max: u32,
@@ -65,7 +69,7 @@ async fn read(
     let mut changed_paths = Vec::new();
     for _ in 1..reads_max {
         let reread = reader.walk_with_stats(roots(), |_| true).await?;
-        changed_paths = differing(&nodes, &reread);
+        changed_paths = list_changed_paths(&nodes, &reread);
         nodes = reread;
         if changed_paths.is_empty() {
             break;
@@ -87,7 +91,7 @@ async fn read(
 }
 
 /// The sorted paths of the znodes that were created, changed or deleted between two reads.
-fn differing(before: &BTreeMap<String, NodeData>, after: &BTreeMap<String, NodeData>) -> Vec<String> {
+fn list_changed_paths(before: &BTreeMap<String, NodeData>, after: &BTreeMap<String, NodeData>) -> Vec<String> {
     let gone = before.keys().filter(|path| !after.contains_key(*path));
     let changed = after.iter().filter(|(path, node)| before.get(*path).is_none_or(|known| known.stat != node.stat));
     let mut paths: Vec<_> = gone.chain(changed.map(|(path, _)| path)).cloned().collect();
@@ -104,11 +108,11 @@ async fn attach_acls(
     Ok(znodes)
 }
 
-/// Requests the access list of each node. Nodes that no longer exist are left out.
+/// Reads the access list of each node, and passes it to `visit`. Nodes that no longer exist are skipped.
 pub(crate) async fn for_each_acl<N>(
     session: &dyn ZkSession,
     nodes: BTreeMap<String, N>,
-    mut take: impl FnMut(String, N, ZkAcl),
+    mut visit: impl FnMut(String, N, ZkAcl),
 ) -> Result<()> {
     let mut nodes = nodes.into_iter();
     loop {
@@ -119,7 +123,7 @@ pub(crate) async fn for_each_acl<N>(
         let lists: Vec<_> = chunk.iter().map(|(path, _)| session.get_acl(path)).collect();
         for ((path, node), list) in chunk.into_iter().zip(lists) {
             match list.await {
-                Ok((acl, _)) => take(path, node, acl),
+                Ok((acl, _)) => visit(path, node, acl),
                 Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
                 Err(error) => return Err(zk_error(&format!("read of the access list of {path}"), error)),
             }

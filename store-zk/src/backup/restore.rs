@@ -81,16 +81,16 @@ enum RestoreStep {
 /// ZooKeeper's current content.
 pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> RestorePlan {
     let inputs = RestoreInputs { backup, present, named: paths };
-    let mut restoration = RestorePlan::default();
+    let mut plan = RestorePlan::default();
     let mut access_paths = Vec::new();
     let mut topic_replacements = Vec::new();
     for path in inputs.select_paths() {
         let Some(saved) = backup.znodes.get(path) else { continue };
-        let op = match inputs.step(path, saved) {
+        let op = match inputs.plan_step(path, saved) {
             RestoreStep::Write(op) => op,
             RestoreStep::Same => continue,
             RestoreStep::Leave(why) => {
-                restoration.left.push(SkippedZnode { path: path.to_owned(), why });
+                plan.left.push(SkippedZnode { path: path.to_owned(), why });
                 continue;
             }
         };
@@ -99,26 +99,26 @@ pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> 
         if let Some(existing) = existing
             && let ZnodeKind::Topic(topic) = ZnodeKind::of(path)
         {
-            restoration.warnings.extend(losses(topic, saved, existing));
+            plan.warnings.extend(describe_losses(topic, saved, existing));
             topic_replacements.push(op);
             continue;
         }
         if existing.is_none() && gives_access(path, saved) {
             access_paths.push(path.to_owned());
         }
-        restoration.ops.push(op);
+        plan.ops.push(op);
     }
 
     // Topics are replaced last, after the states of their partitions. If the restore is interrupted, the next one then
     // still sees that the topic ids differ, and replaces the remaining states.
-    restoration.ops.extend(topic_replacements);
+    plan.ops.extend(topic_replacements);
     if !access_paths.is_empty() {
-        restoration.warnings.push(format!(
+        plan.warnings.push(format!(
             "SCRAM credentials, ACLs or delegation tokens from the backup are valid again, including any that were revoked since then: {}",
-            name_some(&access_paths)
+            abbreviate_names(&access_paths)
         ));
     }
-    restoration
+    plan
 }
 
 fn is_at_or_below(path: &str, root: &str) -> bool {
@@ -155,7 +155,8 @@ impl RestoreInputs<'_> {
         wanted
     }
 
-    fn step(&self, path: &str, saved: &BackupZnode) -> RestoreStep {
+    /// Applies the table at the top of this file to one znode of the backup.
+    fn plan_step(&self, path: &str, saved: &BackupZnode) -> RestoreStep {
         let kind = ZnodeKind::of(path);
         let present = self.present.znodes.get(path);
         if present.is_some_and(|present| present.data == saved.data) {
@@ -215,7 +216,7 @@ impl RestoreInputs<'_> {
     }
 
     /// A topic in the backup and in ZooKeeper, if the two differ and can be read.
-    fn topics(&self, topic: &str) -> Option<(TopicZnode, TopicZnode)> {
+    fn decode_changed_topic(&self, topic: &str) -> Option<(TopicZnode, TopicZnode)> {
         let path = path::topic(topic);
         let saved = self.backup.znodes.get(&path)?;
         let present = self.present.znodes.get(&path)?;
@@ -231,7 +232,7 @@ impl RestoreInputs<'_> {
     /// too.
     fn replaces_topic_id(&self, topic: &str) -> bool {
         self.is_named(&path::topic(topic))
-            && self.topics(topic).is_some_and(|(saved, present)| has_different_id(&saved, &present))
+            && self.decode_changed_topic(topic).is_some_and(|(saved, present)| has_different_id(&saved, &present))
     }
 
     /// Whether the restored topic can use the backup's state of this partition.
@@ -239,10 +240,11 @@ impl RestoreInputs<'_> {
         if self.is_named(&path::topic(topic)) {
             return true;
         }
-        let Some((saved, present)) = self.topics(topic) else { return true };
+        let Some((saved, present)) = self.decode_changed_topic(topic) else { return true };
         if has_different_id(&saved, &present) {
             return false;
         }
+
         let Some(assigned) = present.partitions.get(&partition) else { return false };
         let state = self.backup.znodes.get(&path::partition_state(topic, partition));
         let in_sync = state.and_then(|state| PartitionState::decode(&state.data).ok()).map(|state| state.isr);
@@ -256,7 +258,7 @@ fn has_different_id(saved: &TopicZnode, present: &TopicZnode) -> bool {
 }
 
 /// What a topic loses when an older version of it is restored.
-fn losses(name: &str, saved: &BackupZnode, present: &BackupZnode) -> Vec<String> {
+fn describe_losses(name: &str, saved: &BackupZnode, present: &BackupZnode) -> Vec<String> {
     let unknown =
         || vec![format!("topic {name} is replaced, and what it loses is unknown because its znode can't be read")];
     let Ok(saved) = TopicZnode::decode(&saved.data) else { return unknown() };
@@ -288,19 +290,19 @@ fn losses(name: &str, saved: &BackupZnode, present: &BackupZnode) -> Vec<String>
     if !gone.is_empty() {
         losses.push(format!(
             "topic {name} loses the partitions that were added since the backup, with their messages: {}",
-            name_some(&gone)
+            abbreviate_names(&gone)
         ));
     }
     if !moved.is_empty() {
         losses.push(format!(
             "topic {name} moves back to former brokers, which may have none of its messages, for partitions: {}",
-            name_some(&moved)
+            abbreviate_names(&moved)
         ));
     }
     losses
 }
 
-/// Whether this restores a user's access.
+/// Whether the znode gives a user access: an ACL, a delegation token or a SCRAM credential.
 fn gives_access(path: &str, saved: &BackupZnode) -> bool {
     match ZnodeKind::of(path) {
         ZnodeKind::Acl(..) | ZnodeKind::Token(_) => true,
@@ -310,7 +312,7 @@ fn gives_access(path: &str, saved: &BackupZnode) -> bool {
     }
 }
 
-fn name_some(all: &[String]) -> String {
+fn abbreviate_names(all: &[String]) -> String {
     abbreviate_list(all, NAMED_MAX, all.len())
 }
 
@@ -321,12 +323,13 @@ impl RestorePlan {
     /// # Errors
     /// The znodes have changed since the plan was made, ZooKeeper refuses an operation, or no answer arrived.
     pub async fn carry_out(self, session: &dyn ZkSession) -> Result<(), ZkError> {
-        let chroot = session.chroot().len();
+        let chroot_length = session.chroot().len();
         let mut request = Vec::new();
         let mut size = MULTI_FRAME_OVERHEAD;
         for op in self.ops {
-            let op_size = op.wire_size(chroot);
-            if !request.is_empty() && (request.len() == OPS_PER_REQUEST || size + op_size > REQUEST_SIZE_MAX_DEFAULT) {
+            let op_size = op.wire_size(chroot_length);
+            let is_full = request.len() == OPS_PER_REQUEST || size + op_size > REQUEST_SIZE_MAX_DEFAULT;
+            if is_full && !request.is_empty() {
                 session.multi(std::mem::take(&mut request)).await?;
                 size = MULTI_FRAME_OVERHEAD;
             }

@@ -37,6 +37,7 @@ use crate::restore_detection::RestoreFlags;
 #[derive(Clone)]
 pub(crate) struct ActorOptions {
     pub(crate) secret: Option<PasswordSecret>,
+    /// `zookeeper.set.acl`: whether new znodes get access lists.
     pub(crate) secure: bool,
     pub(crate) request_size_max: usize,
     pub(crate) deletions_share_max: f64,
@@ -65,9 +66,9 @@ pub(crate) struct ActorOptions {
 /// What a multi in flight contains.
 #[derive(Debug)]
 pub(super) struct MultiContent {
-    /// The index in the plan of each of our ops in it.
+    /// For each planned op in the multi, its index in the batch's plan.
     pub(super) indices: Vec<u32>,
-    /// Whether it is the last one of its batch.
+    /// Whether this is the last multi of its batch.
     pub(super) last: bool,
 }
 
@@ -84,6 +85,7 @@ pub(super) struct ChainActor {
     pub(super) claimant: RoleClaimant,
     pub(super) options: ActorOptions,
     pub(super) zk: ZkClaim,
+    /// What has to happen before batches can be written; `Resume` once ZooKeeper is in sync.
     pub(super) follow_up: ClaimFollowUp,
     /// Whether the claim was made in order to copy ZooKeeper.
     pub(super) is_to_be_copied: bool,
@@ -108,7 +110,7 @@ pub(super) struct ChainActor {
     pub(super) connection_losses: u32,
     /// Set when a batch is refused because of its position; cleared by the next barrier.
     pub(super) refusing: bool,
-    /// The reason why the chain stopped, which is permanent.
+    /// Why the chain has stopped, if it has. A chain that has stopped never starts again.
     pub(super) stopped: Option<ChainStop>,
 }
 
@@ -205,11 +207,11 @@ impl ChainActor {
     /// Keeps the watch on deletion marks running while ZooKeeper is in sync, and drops it otherwise.
     fn watch_deletion_marks(&mut self) {
         let running = self.deletion_marks.take();
-        let start = || {
+        let start_watch = || {
             DeletionMarkWatch::start(Arc::clone(self.window.session()), self.zk.epoch_zk_version, self.options.secure)
         };
         if self.is_in_sync() {
-            self.deletion_marks = Some(running.unwrap_or_else(start));
+            self.deletion_marks = Some(running.unwrap_or_else(start_watch));
         }
     }
 
@@ -268,19 +270,19 @@ impl ChainActor {
         answer: std::result::Result<(MultiContent, Vec<zk_session::OpResult>), MultiFailure>,
     ) {
         match answer {
-            Ok((tag, _)) => {
+            Ok((content, _)) => {
                 self.connection_losses = 0;
-                self.note_applied(&tag);
+                self.note_applied(&content);
             }
             Err(failure) => self.settle(failure).await,
         }
     }
 
-    /// Records that the oldest multi is in ZooKeeper.
-    pub(super) fn note_applied(&mut self, tag: &MultiContent) {
-        if !tag.last {
-            if let Some(begun) = self.queue.front_mut() {
-                begun.partial = true;
+    /// Records that the oldest multi is in ZooKeeper. If it was the last multi of its batch, the batch is answered.
+    pub(super) fn note_applied(&mut self, content: &MultiContent) {
+        if !content.last {
+            if let Some(oldest) = self.queue.front_mut() {
+                oldest.partial = true;
             }
             return;
         }
@@ -297,10 +299,12 @@ impl ChainActor {
         permit: Option<OwnedSemaphorePermit>,
         answer: oneshot::Sender<Result<Position>>,
     ) {
+        // The position that ZooKeeper will be at once everything in the queue is written.
         let at = match self.queue.back() {
             Some(last) => last.batch.end(),
             None => self.window.confirmed().marker.position,
         };
+
         let mut queued = QueuedBatch::new(batch, answer, permit);
         if let Some(stop) = &self.stopped {
             queued.fail(stop.error(WriteOutcome::NotApplied));
@@ -337,8 +341,8 @@ impl ChainActor {
         if !self.queue.is_empty() {
             return true;
         }
-        let begun = self.partial_batch_state().and_then(|chain| chain.batch_end);
-        begun.is_none_or(|end| end == batch.end().end_offset)
+        let partial_batch_end = self.partial_batch_state().and_then(|chain| chain.batch_end);
+        partial_batch_end.is_none_or(|end| end == batch.end().end_offset)
     }
 
     /// The chain's state if a batch is half written.
@@ -346,6 +350,7 @@ impl ChainActor {
         self.chain().filter(|chain| chain.batch_end.is_some())
     }
 
+    /// The chain's state in the last marker that ZooKeeper has confirmed.
     pub(super) fn chain(&self) -> Option<&ChainState> {
         self.window.confirmed().marker.chain.as_ref()
     }
@@ -368,31 +373,34 @@ impl ChainActor {
     pub(super) async fn issue(&mut self) {
         while self.stopped.is_none() && self.window.has_room() && self.cursor.batch < self.queue.len() {
             self.plan_at_cursor();
-            let repaired = match self.repair_at_cursor().await {
+            let readiness = match self.repair_at_cursor().await {
                 RepairOutcome::Ready => self.ensure_producer_ids_version().await,
                 not_yet => not_yet,
             };
-            match repaired {
+            match readiness {
                 RepairOutcome::Ready => {}
                 RepairOutcome::WaitForInFlight => return,
                 RepairOutcome::Failed => continue,
             }
+
             let Some(queued) = self.queue.get(self.cursor.batch) else { return };
-            let Some(planned) = &queued.plan else { return };
+            let Some(plan) = &queued.plan else { return };
             let expected = queued.batch.expected();
             let end = queued.batch.end();
             let room = self.op_bytes_per_multi();
-            let chroot = self.window.session().chroot().len();
+            let chroot_length = self.window.session().chroot().len();
             let MultiSlice { mut ops, indices, next_op, last } =
-                planned.next_slice(self.cursor.op, room, chroot, &self.oversized_entities);
+                plan.next_slice(self.cursor.op, room, chroot_length, &self.oversized_entities);
+
             let marker = if last {
                 self.marker(self.sync_state(), end, None, 0, false)
             } else {
-                let sync = if planned.repaired { SyncState::Running } else { self.sync_state() };
-                self.marker(sync, expected, Some(end), next_op, planned.notify)
+                let sync = if plan.repaired { SyncState::Running } else { self.sync_state() };
+                self.marker(sync, expected, Some(end), next_op, plan.notify)
             };
             self.expect_producer_ids(&mut ops);
             self.window.issue(marker, ops, MultiContent { indices, last });
+
             self.cursor = if last {
                 OpCursor { batch: self.cursor.batch + 1, op: 0 }
             } else {
@@ -406,16 +414,18 @@ impl ChainActor {
     /// indices.
     fn plan_at_cursor(&mut self) {
         let notify = match self.partial_batch_state() {
-            Some(begun) if self.cursor.batch == 0 => begun.notify,
+            Some(partial_batch) if self.cursor.batch == 0 => partial_batch.notify,
             _ => self.brokers.get(),
         };
         let context = self.context(notify);
         let Some(queued) = self.queue.get_mut(self.cursor.batch).filter(|queued| queued.plan.is_none()) else { return };
+
         let plan = project(&queued.batch.before, &queued.batch.after, &context);
         for warning in &plan.warnings {
             tracing::warn!(warning, "dual write");
         }
         warn_unrepresentable(&plan.unrepresentable);
+
         let withheld = plan.withheld_ops();
         queued.plan = Some(BatchPlan::new(plan.ops, notify, withheld));
         self.note_what_fits_again();
@@ -434,6 +444,7 @@ impl ChainActor {
         MULTI_SIZE_MAX.min(self.options.request_size_max).saturating_sub(self.multi_overhead_bytes())
     }
 
+    /// The context for projecting an image under our claim. `notify` says whether plans include change notifications.
     pub(super) fn context(&self, notify: bool) -> ProjectionContext {
         ProjectionContext {
             zk_epoch: self.zk.epoch,
@@ -455,7 +466,8 @@ impl ChainActor {
         if self.options.overrules { SyncState::Overruling } else { SyncState::Running }
     }
 
-    /// Builds one of our markers.
+    /// Builds a marker for this controller, with ZooKeeper at `position`. The last three arguments describe a batch
+    /// that is half written: where it ends, how many of its ops are applied, and whether its plan has notifications.
     pub(super) fn marker(
         &self,
         sync: SyncState,
@@ -568,8 +580,8 @@ impl ChainActor {
         for queued in &mut self.queue {
             queued.in_doubt = false;
         }
-        let begun = self.partial_batch_state().is_some();
-        if begun && let Some(front) = self.queue.front_mut() {
+        let is_half_written = self.partial_batch_state().is_some();
+        if is_half_written && let Some(front) = self.queue.front_mut() {
             front.partial = true;
         }
         self.rewind();
@@ -589,6 +601,7 @@ impl ChainActor {
         ImportContext { secret: self.options.secret.clone(), metadata_version: image.metadata_version_or_lowest() }
     }
 
+    /// The error for a request that fails because the chain has stopped.
     pub(super) fn stop_error(&self) -> Error {
         let gone = ChainStop { kind: ErrorKind::Unavailable, message: "the write chain has stopped".to_owned() };
         self.stopped.as_ref().unwrap_or(&gone).error(WriteOutcome::Unknown)
@@ -622,10 +635,10 @@ impl ChainActor {
         self.options.overrules = false;
         self.settled_partitions = SettledPartitions::default();
         // A batch that a predecessor had begun no longer counts: the next batch starts at its first op.
-        let producer_ids = self.producer_ids_version;
+        let producer_ids_version = self.producer_ids_version;
         self.rewind();
         // Every block that the sync wrote is applied, so its version is still known.
-        self.producer_ids_version = producer_ids;
+        self.producer_ids_version = producer_ids_version;
     }
 }
 

@@ -32,6 +32,7 @@ pub(super) struct QueuedBatch {
 /// way.
 pub(super) struct BatchPlan {
     pub(super) ops: Vec<PlannedOp>,
+    /// Whether the plan includes change notifications.
     pub(super) notify: bool,
     /// Ops that were planned again because another client wrote there, by index.
     pub(super) replanned: BTreeMap<u32, OpReplacement>,
@@ -88,23 +89,24 @@ impl BatchPlan {
         Self { ops, notify, replanned: withheld, to_repair: Vec::new(), repaired: false }
     }
 
-    /// Replaces all ops of `entities` by `whole`, which writes them completely. Indices change, so this is only
+    /// Replaces all ops of `entities` by `complete_ops`, which write them completely. Indices change, so this is only
     /// possible before the first multi.
-    pub(super) fn repair(&mut self, entities: &[ProjectedEntity], whole: Vec<PlannedOp>) {
+    pub(super) fn repair(&mut self, entities: &[ProjectedEntity], complete_ops: Vec<PlannedOp>) {
         let mut kept = Vec::new();
         let mut replanned = BTreeMap::new();
         for (index, planned) in (0u32..).zip(std::mem::take(&mut self.ops)) {
             if entities.contains(&planned.entity) {
                 continue;
             }
-            if let Some(instead) = self.replanned.remove(&index)
-                && let Ok(at) = u32::try_from(kept.len())
+            if let Some(replacement) = self.replanned.remove(&index)
+                && let Ok(new_index) = u32::try_from(kept.len())
             {
-                replanned.insert(at, instead);
+                replanned.insert(new_index, replacement);
             }
             kept.push(planned);
         }
-        kept.extend(whole);
+
+        kept.extend(complete_ops);
         self.ops = kept;
         self.replanned = replanned;
         self.to_repair.clear();
@@ -119,26 +121,28 @@ impl BatchPlan {
         chroot_bytes: usize,
         left_out: &HashSet<ProjectedEntity>,
     ) -> MultiSlice {
-        let mut cut = MultiSlice { ops: Vec::new(), indices: Vec::new(), next_op: from, last: false };
+        let mut slice = MultiSlice { ops: Vec::new(), indices: Vec::new(), next_op: from, last: false };
         let mut bytes = 0;
         for (index, planned) in (0u32..).zip(&self.ops).skip(usize::try_from(from).unwrap_or(usize::MAX)) {
             let Some(op) = self.op_at(index, planned, left_out) else {
-                cut.next_op = index + 1;
+                slice.next_op = index + 1;
                 continue;
             };
+
             let size = op.wire_size(chroot_bytes);
-            if !cut.ops.is_empty() && (cut.ops.len() >= OPS_PER_MULTI_MAX || bytes + size > room) {
-                return cut;
+            if !slice.ops.is_empty() && (slice.ops.len() >= OPS_PER_MULTI_MAX || bytes + size > room) {
+                return slice;
             }
             bytes += size;
-            cut.ops.push(op);
-            cut.indices.push(index);
-            cut.next_op = index + 1;
+            slice.ops.push(op);
+            slice.indices.push(index);
+            slice.next_op = index + 1;
         }
-        cut.last = true;
-        cut
+        slice.last = true;
+        slice
     }
 
+    /// The op to send for the `planned` one at `index`, or `None` if nothing is sent for it.
     fn op_at(&self, index: u32, planned: &PlannedOp, left_out: &HashSet<ProjectedEntity>) -> Option<ZkOp> {
         if left_out.contains(&planned.entity) {
             return None;

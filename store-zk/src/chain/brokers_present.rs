@@ -20,6 +20,7 @@ impl BrokerPresenceWatch {
         Self { present, watching }
     }
 
+    /// Whether any broker is, or may be, registered.
     pub(super) fn get(&self) -> bool {
         self.present.load(Ordering::Relaxed)
     }

@@ -76,19 +76,19 @@ impl ChainActor {
         let edits = self.edits(before, after)?;
         // Whether parts of the change may be in ZooKeeper.
         let mut sent = false;
-        let in_doubt = |error: Error, sent| match sent {
+        let unknown_if_sent = |error: Error, sent| match sent {
             true => Error::unknown(error.kind(), error.to_string()),
             false => error,
         };
         for _ in 0..ROUNDS_MAX {
-            self.settle_at(before).await.map_err(|error| in_doubt(error, sent))?;
+            self.settle_at(before).await.map_err(|error| unknown_if_sent(error, sent))?;
             match self.run_round(before, &edits, &mut sent).await {
                 Ok(RoundOutcome::Applied) => return Ok(Vec::new()),
                 Ok(RoundOutcome::Lacking(records)) => return Ok(records),
                 Ok(RoundOutcome::Sent) => tokio::time::sleep(READ_AGAIN_AFTER).await,
                 Err(error) => match self.classify_read_failure(&error) {
                     Some(failure) => self.settle(failure).await,
-                    None => return Err(in_doubt(error, sent)),
+                    None => return Err(unknown_if_sent(error, sent)),
                 },
             }
         }
@@ -102,9 +102,9 @@ impl ChainActor {
     fn edits(&self, before: &MetadataImage, after: &MetadataImage) -> Result<PlannedEdits> {
         let context = ProjectionContext { settings: SettingsAuthority::FromTheLog, ..self.context(false) };
         let plan = project(before, after, &context);
-        let from = ImageProjector::new(before, &context);
-        let to = ImageProjector::new(after, &context);
-        if let Some(entity) = plan.withheld.iter().find(|entity| from.passwords(entity) != to.passwords(entity)) {
+        let old = ImageProjector::new(before, &context);
+        let new = ImageProjector::new(after, &context);
+        if let Some(entity) = plan.withheld.iter().find(|entity| old.passwords(entity) != new.passwords(entity)) {
             let message =
                 format!("a password of {entity} can't be encrypted for ZooKeeper: password.encoder.secret is not set");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
@@ -114,12 +114,12 @@ impl ChainActor {
         let entities: BTreeSet<&ProjectedEntity> = settings.map(|planned| &planned.entity).collect();
         let mut edits = PlannedEdits::new();
         for entity in entities {
-            let from = expected_settings(&from, entity);
-            let to = expected_settings(&to, entity);
-            for path in from.keys().chain(to.keys()).collect::<BTreeSet<_>>() {
+            let old_znodes = expected_settings(&old, entity);
+            let new_znodes = expected_settings(&new, entity);
+            for path in old_znodes.keys().chain(new_znodes.keys()).collect::<BTreeSet<_>>() {
                 let content = |znodes: &ZnodesByPath| znodes.get(path).and_then(|znode| znode.data.clone());
-                let before = content(&from);
-                let after = content(&to);
+                let before = content(&old_znodes);
+                let after = content(&new_znodes);
                 let edit = ZnodeEdit::between(&ZnodeKind::of(path), before.as_deref(), after.as_deref())
                     .map_err(malformed_at(path))?;
                 edits.extend(edit.map(|edit| (path.clone(), PlannedEdit { edit, before, after })));
@@ -178,6 +178,8 @@ impl ChainActor {
                 MultiContent { indices: Vec::new(), last: false },
             );
         }
+
+        // Wait for the remaining answers, up to the first failure.
         while !self.window.is_empty() && self.take_answer_in_order(sent).await? {}
         Ok(RoundOutcome::Sent)
     }
@@ -198,6 +200,7 @@ impl ChainActor {
             }
             Err(failure) => failure,
         };
+
         if !matches!(failure, MultiFailure::ForeignWrite { .. } | MultiFailure::Refused(_)) {
             *sent = true;
             self.settle(failure).await;
@@ -207,6 +210,7 @@ impl ChainActor {
             *sent = true;
             self.reclaim().await;
         }
+
         let MultiFailure::Refused(refusal) = failure else { return Ok(false) };
         let message = format!("ZooKeeper refuses the change: {refusal}");
         if *sent {
@@ -231,16 +235,18 @@ impl ChainActor {
         edits: &PlannedEdits,
         found: &CurrentZnodes,
     ) -> Vec<VersionedRecord> {
-        let says = |planned: &PlannedEdit| Some(Znode { data: Some(planned.before.clone()?), ..Znode::default() });
-        let from: ZnodesByPath =
-            edits.iter().filter_map(|(path, planned)| Some((path.clone(), says(planned)?))).collect();
-        let there = edits.keys().filter_map(|path| match found.get(path)? {
-            Some(there) => Some((path.clone(), there.clone())),
+        let znode_in_log =
+            |planned: &PlannedEdit| Some(Znode { data: Some(planned.before.clone()?), ..Znode::default() });
+        let in_log: ZnodesByPath =
+            edits.iter().filter_map(|(path, planned)| Some((path.clone(), znode_in_log(planned)?))).collect();
+        let in_zookeeper = edits.keys().filter_map(|path| match found.get(path)? {
+            Some(znode) => Some((path.clone(), znode.clone())),
             // The log keeps what ZooKeeper has lost.
-            None if self.is_lost(path) => from.get(path).map(|says| (path.clone(), says.clone())),
+            None if self.is_lost(path) => in_log.get(path).map(|znode| (path.clone(), znode.clone())),
             None => None,
         });
-        held_back::diff_foreign_change(&from, &there.collect(), &from, before, &self.import_context(before)).records
+        held_back::diff_foreign_change(&in_log, &in_zookeeper.collect(), &in_log, before, &self.import_context(before))
+            .records
     }
 
     /// The operations for each znode that doesn't have the change yet. Each group creates missing parents, writes the
@@ -248,21 +254,23 @@ impl ChainActor {
     fn rewrites(&self, edits: &PlannedEdits, found: &CurrentZnodes, sent: bool) -> Result<Vec<Vec<ZkOp>>> {
         let acl = |path: &str| super::acl_of(path, self.options.secure);
         let mut groups = Vec::new();
-        let mut made = BTreeSet::new();
+        let mut created = BTreeSet::new();
         for (path, PlannedEdit { edit, before, after }) in edits {
-            let there = found.get(path).and_then(Option::as_ref);
+            let current = found.get(path).and_then(Option::as_ref);
             // The three values are the znode in ZooKeeper, and the log's content for it before and after the change.
-            let rewrite = match (there, before, after) {
+            let rewrite = match (current, before, after) {
                 (None, Some(_), Some(after)) if self.is_lost(path) => Some(ZnodeRewrite::To(after.clone())),
-                // A broker has removed it since this change was made, and the log will learn of that.
+                // A broker has removed the znode since this change was sent. The log will import that removal.
                 (None, Some(_), _) if sent => None,
-                _ => edit.plan_rewrite(there, self.options.secret.as_ref()).map_err(malformed_at(path))?,
+                _ => edit.plan_rewrite(current, self.options.secret.as_ref()).map_err(malformed_at(path))?,
             };
             let Some(rewrite) = rewrite else { continue };
-            let missing =
-                |parent: &String| found.get(parent).is_none_or(Option::is_none) && made.insert(parent.clone());
-            let missing = parents(path).into_iter().filter(missing).collect::<Vec<_>>();
-            let mut ops: Vec<ZkOp> = missing
+
+            // A missing parent is created only once, in the first group that needs it.
+            let must_create =
+                |parent: &String| found.get(parent).is_none_or(Option::is_none) && created.insert(parent.clone());
+            let missing_parents = parents(path).into_iter().filter(must_create).collect::<Vec<_>>();
+            let mut ops: Vec<ZkOp> = missing_parents
                 .into_iter()
                 .map(|parent| {
                     let empty_data =
@@ -270,14 +278,15 @@ impl ChainActor {
                     ZkOp::create(parent.as_str(), empty_data, acl(&parent))
                 })
                 .collect();
-            let write = match (rewrite, there) {
-                (ZnodeRewrite::To(data), Some(there)) => ZkOp::set_data(path.as_str(), data, there.version),
+
+            let write = match (rewrite, current) {
+                (ZnodeRewrite::To(data), Some(current)) => ZkOp::set_data(path.as_str(), data, current.version),
                 (ZnodeRewrite::To(data), None) => {
                     // Children of this znode are written later, so they will find it.
-                    made.insert(path.clone());
+                    created.insert(path.clone());
                     ZkOp::create(path.as_str(), data, acl(path))
                 }
-                (ZnodeRewrite::Delete, there) => ZkOp::delete(path.as_str(), there.map(|there| there.version)),
+                (ZnodeRewrite::Delete, current) => ZkOp::delete(path.as_str(), current.map(|current| current.version)),
             };
             ops.push(write);
             ops.extend(self.notification_op(path));
@@ -296,19 +305,19 @@ impl ChainActor {
         })
     }
 
-    /// Packs as many groups into each multi as fit.
+    /// Packs as many groups into each multi as fit, and leaves room for the op that rewrites `/controller`.
     fn pack_into_multis(&self, groups: Vec<Vec<ZkOp>>, controller: Option<&Znode>) -> Result<Vec<Vec<ZkOp>>> {
-        let chroot = self.window.session().chroot().len();
+        let chroot_length = self.window.session().chroot().len();
         let fence =
             controller.map(|znode| ZkOp::set_data(path::CONTROLLER, znode.data.clone().unwrap_or_default(), None));
-        let fence = fence.map_or(0, |fence| fence.wire_size(chroot));
-        let room = self.op_bytes_per_multi().saturating_sub(fence);
-        let size_max = self.options.request_size_max.saturating_sub(self.multi_overhead_bytes() + fence);
+        let fence_bytes = fence.map_or(0, |fence| fence.wire_size(chroot_length));
+        let room = self.op_bytes_per_multi().saturating_sub(fence_bytes);
+        let size_max = self.options.request_size_max.saturating_sub(self.multi_overhead_bytes() + fence_bytes);
 
         let mut multis: Vec<Vec<ZkOp>> = Vec::new();
         let mut bytes: usize = 0;
         for group in groups {
-            let size: usize = group.iter().map(|op| op.wire_size(chroot)).sum();
+            let size: usize = group.iter().map(|op| op.wire_size(chroot_length)).sum();
             if size > size_max {
                 let path = group.first().map_or("", ZkOp::path);
                 let message = format!(

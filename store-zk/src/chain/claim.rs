@@ -80,8 +80,10 @@ impl HeldClaim {
 /// Makes a claim over `session`.
 ///
 /// # Errors
-/// The refusal by the table; `ControllerFenced` if a newer controller wins meanwhile; `Unavailable` with an unknown
-/// outcome if no answer arrived: claim again on a new session, which recognises our own claim.
+/// - The refusal of [`decide_claim`].
+/// - `ControllerFenced` if a newer controller wins meanwhile.
+/// - `Unavailable` with an unknown outcome if no answer arrived. Claim again on a new session then: that attempt
+///   recognises this claim if it was written.
 pub(crate) async fn claim(
     session: &Arc<dyn ZkSession>,
     claimant: &RoleClaimant,
@@ -101,21 +103,22 @@ pub(crate) async fn claim(
         {
             plan.marker = MarkerStep::Set(version);
         }
-        let present = facts.marker.as_ref().map(|(marker, _)| marker);
+
+        let current_marker = facts.marker.as_ref().map(|(marker, _)| marker);
         let restored = facts.is_marked_restored()
-            || is_behind_watermark(confirmed, plan.controller_epoch.epoch, present, expected);
+            || is_behind_watermark(confirmed, plan.controller_epoch.epoch, current_marker, expected);
         // After a restore from a backup, continue above the highest epoch that was ever confirmed, because brokers
         // refuse requests with a lower epoch than they have seen.
         let confirmed_epoch = confirmed.map(|watermark| watermark.epoch).unwrap_or_default();
         plan.controller_epoch.epoch = plan.controller_epoch.epoch.max(confirmed_epoch);
 
-        let marker = claimed_marker(&claimant, &plan, present, expected, restored);
+        let marker = claimed_marker(&claimant, &plan, current_marker, expected, restored);
         let mut ops = claim_ops(&claimant, &plan, &marker, facts.is_guarded, now);
         ops.extend(claimant.registration.plan(session, claimant.leadership.id, claimant.secure).await?);
         match session.multi(ops).await {
             Ok(results) => return Ok(held(&claimant, &plan, marker, &results)),
-            // Another client wrote between our reads and the multi, or a late multi of ours moved the marker. The table
-            // must decide on the present state; simply repeating the multi would be wrong.
+            // Another client wrote between our reads and the multi, or a late multi of ours moved the marker. The claim
+            // must be decided again on the present state; simply repeating the multi would be wrong.
             Err(ZkError::Definite { code: ZkCode::BadVersion | ZkCode::NoNode | ZkCode::NodeExists, path, .. }) => {
                 tracing::info!(znode = path, "a znode changed during the claim; deciding again");
             }
@@ -130,10 +133,10 @@ pub(crate) async fn claim(
     ))
 }
 
-/// Returns what a claim over `session` would find, from the same reads and the same table. Nothing is written.
+/// Returns what a claim over `session` would find, from the same reads and by the same rules. Nothing is written.
 ///
 /// # Errors
-/// The refusal by the table, `Unavailable`, or a znode that can't be read.
+/// The refusal of [`decide_claim`], `Unavailable`, or a znode that can't be read.
 pub(crate) async fn survey(
     session: &Arc<dyn ZkSession>,
     claimant: &RoleClaimant,
@@ -148,7 +151,7 @@ pub(crate) async fn survey(
     Ok(ClaimSurvey::new(facts.to_facts().is_role_as_claimed(), plan.position, plan.next))
 }
 
-/// The three znodes that decide about a claim, read in one request.
+/// The three znodes on which a claim is decided, as they were at one moment.
 pub(crate) struct ClaimZnodes {
     pub(crate) controller_epoch: Option<ObservedControllerEpoch>,
     pub(crate) controller: Option<ObservedController>,
@@ -181,6 +184,7 @@ pub(crate) async fn read_claim_znodes(session: &Arc<dyn ZkSession>) -> Result<BT
         if !outcomes.iter().eq(outcomes.iter().rev()) {
             continue;
         }
+
         let found = paths.into_iter().zip(outcomes).filter_map(|(path, outcome)| match outcome {
             ReadOutcome::Data(node) => Some(Ok((path, node))),
             ReadOutcome::Failed(ZkCode::NoNode) | ReadOutcome::Children(_) => None,
@@ -217,6 +221,7 @@ impl ClaimZnodes {
                 Ok::<_, Error>(ObservedControllerEpoch { epoch, zk_version: node.stat.version })
             })
             .transpose()?;
+
         let controller = nodes
             .get(path::CONTROLLER)
             .map(|node| {
@@ -225,6 +230,7 @@ impl ClaimZnodes {
                 Ok::<_, Error>(ObservedController { id: registered.id, kraft_epoch, zk_version: node.stat.version })
             })
             .transpose()?;
+
         let migration = nodes.get(path::MIGRATION);
         let marker = migration
             .filter(|node| !node.data.is_empty())
@@ -279,11 +285,11 @@ fn marker_facts(marker: &MigrationMarker, zk_version: ZkVersion) -> MarkerFacts 
 fn claimed_marker(
     claimant: &RoleClaimant,
     plan: &ClaimPlan,
-    present: Option<&MigrationMarker>,
+    current_marker: Option<&MigrationMarker>,
     expected: &ExpectedContent,
     restored: bool,
 ) -> MigrationMarker {
-    let chain = present.and_then(|marker| marker.chain.as_ref());
+    let chain = current_marker.and_then(|marker| marker.chain.as_ref());
     let resumed = if plan.next == ClaimFollowUp::Resume { chain } else { None };
     // If we create the marker although the copy is done, the original marker was deleted.
     let recreated = match chain {
@@ -298,7 +304,7 @@ fn claimed_marker(
         chain: Some(ChainState {
             quorum: claimant.quorum.clone(),
             epoch_zk_version: plan.controller_epoch.zk_version.next(),
-            epoch_began: epoch_began(claimant, present, expected),
+            epoch_began: epoch_began(claimant, current_marker, expected),
             sync: match plan.next {
                 ClaimFollowUp::Resume => SyncState::Done,
                 ClaimFollowUp::Copy => SyncState::Copied,
@@ -320,13 +326,14 @@ fn claimed_marker(
 /// because a chain that claims again knows only the part of the log that it has written.
 fn epoch_began(
     claimant: &RoleClaimant,
-    present: Option<&MigrationMarker>,
+    current_marker: Option<&MigrationMarker>,
     expected: &ExpectedContent,
 ) -> Option<TimestampMs> {
     let epoch = claimant.leadership.epoch;
-    let by_log = expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
-    let own = present.filter(|marker| marker.controller_epoch == Some(epoch));
-    by_log.or_else(|| own.and_then(|marker| marker.chain.as_ref()).and_then(|chain| chain.epoch_began))
+    let from_log = expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
+    let marker_of_this_epoch = current_marker.filter(|marker| marker.controller_epoch == Some(epoch));
+    from_log
+        .or_else(|| marker_of_this_epoch.and_then(|marker| marker.chain.as_ref()).and_then(|chain| chain.epoch_began))
 }
 
 fn claimed_epoch(plan: &ClaimPlan) -> ZkControllerEpoch {
@@ -341,14 +348,15 @@ fn claim_ops(
     now: TimestampMs,
 ) -> Vec<ZkOp> {
     let acl = |path: &str| super::acl_of(path, claimant.secure);
-    let ours = ControllerZnode {
+    let our_controller = ControllerZnode {
         id: claimant.leadership.id,
         timestamp: Some(now),
         kraft_epoch: Some(claimant.leadership.epoch),
         passes_for_broker: claimant.settings == SettingsAuthority::InZooKeeper,
     };
-    let create =
-        || [ZkOp::create(path::CONTROLLER, ours.encode(), acl(path::CONTROLLER)), guard::create(claimant.secure)];
+    let create = || {
+        [ZkOp::create(path::CONTROLLER, our_controller.encode(), acl(path::CONTROLLER)), guard::create(claimant.secure)]
+    };
 
     let epoch = encode_epoch(claimed_epoch(plan));
     let mut ops = vec![ZkOp::set_data(path::CONTROLLER_EPOCH, epoch, plan.controller_epoch.zk_version)];

@@ -8,8 +8,8 @@
 //! `TopicDeletionManager.resumeDeletions`). Until then the znode lets us report the request to the operator
 //! ([`ToolRequest`](crate::ToolRequest)).
 //!
-//! These multis are fenced like all others, but don't set the marker, because a tool that keeps repeating its request would then make
-//! every attempt at a rollback fail.
+//! These multis are fenced like all others, but don't set the marker, because a tool that keeps repeating its request
+//! would then make every attempt at a rollback fail.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,16 +24,17 @@ use znodes::znode::path::ZnodeKind;
 /// How many renames are in flight. Each has a multi of its own, so that one that is refused holds up no other.
 const IN_FLIGHT_MAX: usize = 100;
 
-/// The longest name of a mark that is renamed. No topic has a longer name, because no directory can, and such a name
-/// might not fit into a request twice. Kafka's limit of 249 is too low here, because old brokers accepted longer names,
-/// and such topics are migrated.
+/// Marks with a longer name are not renamed, because a rename contains the name twice, and might not fit into a
+/// request. No topic is affected, because a directory's name can't be longer than this. Kafka's limit of 249 would be
+/// too low: old brokers accepted longer names, and such topics are migrated.
 const NAME_LENGTH_MAX: usize = 255;
 
 /// Renames marks until it is dropped, or its connection is lost.
 pub(super) struct DeletionMarkWatch(JoinHandle<()>);
 
 impl DeletionMarkWatch {
-    /// Begins with the marks that are there. `fence` is the claim's version of `/controller_epoch`, and `secure` is `zookeeper.set.acl`.
+    /// Renames the existing marks, and then each new one. `fence` is the claim's version of `/controller_epoch`, and
+    /// `secure` is `zookeeper.set.acl`.
     pub(super) fn start(session: Arc<dyn ZkSession>, fence: ZkVersion, secure: bool) -> Self {
         Self(tokio::spawn(rename_marks(session, fence, secure)))
     }

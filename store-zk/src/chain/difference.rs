@@ -28,6 +28,7 @@ pub(super) fn difference<'z>(
     let mut before = by_subject(from, context)?;
     let mut records = Vec::new();
     for (subject, record) in by_subject(to, context)? {
+        // What is left in `before` after this loop is not in `to`, so it has to be removed.
         if before.remove(&subject).as_ref() != Some(&record) && !image_has_quota(image, &record.record) {
             records.push(with_unused_id(record, image));
         }
@@ -36,9 +37,9 @@ pub(super) fn difference<'z>(
     Ok(records)
 }
 
-/// Gives an access control entry an id that it has never had in this log. If a broker in KRaft mode reads the removal and
-/// the return of one id at once, it takes the entry for a duplicate, and skips all other changes of rights that it has read
-/// with them (`AclPublisher`).
+/// Gives an access control entry an id that it has never had in this log. An id must not be reused, because a broker in
+/// KRaft mode may read in one go that an id was removed and added again. It then takes the entry for a duplicate, and
+/// skips all other ACL changes that it has read along with it (`AclPublisher`).
 fn with_unused_id(mut record: VersionedRecord, image: &MetadataImage) -> VersionedRecord {
     if let MetadataRecord::AccessControlEntry(entry) = &mut record.record {
         let hash =
@@ -84,8 +85,8 @@ fn removals(record: &MetadataRecord, image: &MetadataImage) -> Vec<VersionedReco
     let removals: Vec<MetadataRecord> = match record {
         MetadataRecord::AccessControlEntry(set) => {
             let entry = AccessControlEntry::from(set);
-            let the_same = image.acls().entries_for_pattern(&entry.pattern).filter(|(_, other)| ***other == entry);
-            the_same.map(|(id, _)| RemoveAccessControlEntryRecord { id, ..Default::default() }.into()).collect()
+            let equal_entries = image.acls().entries_for_pattern(&entry.pattern).filter(|(_, other)| ***other == entry);
+            equal_entries.map(|(id, _)| RemoveAccessControlEntryRecord { id, ..Default::default() }.into()).collect()
         }
         record => removal(record).into_iter().collect(),
     };

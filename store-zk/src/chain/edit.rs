@@ -39,17 +39,17 @@ impl ZnodeEdit {
     /// # Errors
     /// One of them can't be read.
     pub(super) fn between(
-        place: &ZnodeKind<'_>,
+        kind: &ZnodeKind<'_>,
         before: Option<&[u8]>,
         after: Option<&[u8]>,
     ) -> Result<Option<Self>, MalformedData> {
-        if place.has_properties() {
+        if kind.has_properties() {
             let mut before = ConfigZnode::decode(before)?.0;
             let after = ConfigZnode::decode(after)?.0;
             let mut properties = BTreeMap::new();
-            for (key, text) in after {
-                if before.remove(&key).as_ref() != Some(&text) {
-                    properties.insert(key, Some(text));
+            for (key, value) in after {
+                if before.remove(&key).as_ref() != Some(&value) {
+                    properties.insert(key, Some(value));
                 }
             }
             properties.extend(before.into_keys().map(|key| (key, None)));
@@ -59,7 +59,7 @@ impl ZnodeEdit {
             return Ok(Some(Self::Properties(properties)));
         }
 
-        if matches!(place, ZnodeKind::Acl(..)) {
+        if matches!(kind, ZnodeKind::Acl(..)) {
             let before = entries(before)?;
             let after = entries(after)?;
             if before == after {
@@ -92,17 +92,17 @@ impl ZnodeEdit {
             Self::Properties(changes) => {
                 let mut properties = ConfigZnode::decode(content)?;
                 let mut differs = false;
-                for (key, text) in changes {
-                    let is_so = match (properties.0.get(key), text) {
-                        (Some(present), Some(text)) => same_property(key, present, text, secret),
-                        (present, text) => present.is_none() && text.is_none(),
+                for (key, value) in changes {
+                    let is_applied = match (properties.0.get(key), value) {
+                        (Some(present), Some(value)) => same_property(key, present, value, secret),
+                        (present, value) => present.is_none() && value.is_none(),
                     };
-                    if is_so {
+                    if is_applied {
                         continue;
                     }
                     differs = true;
-                    match text {
-                        Some(text) => properties.0.insert(key.clone(), text.clone()),
+                    match value {
+                        Some(value) => properties.0.insert(key.clone(), value.clone()),
                         None => properties.0.remove(key),
                     };
                 }

@@ -1,4 +1,4 @@
-//! Finds and puts back the configs that a topic was created with, after a broker has emptied them by accident.
+//! Finds and restores the configs that a topic was created with, after a broker has emptied them by accident.
 //! `migration/src/first_configs.rs` decides whether it was an accident.
 
 use std::sync::Arc;
@@ -33,6 +33,7 @@ impl ChainActor {
                 },
             }
         };
+
         let empty = topics.into_iter().zip(found).filter_map(|(topic, znode)| {
             let znode = znode.filter(|znode| is_empty_equivalent(&ZnodeKind::TopicConfig(&topic), znode.content()))?;
             Some(EmptyConfigs { topic, version: znode.version.0.into() })
@@ -47,13 +48,13 @@ impl ChainActor {
         let projector = ImageProjector::new(image, &context);
         for EmptyConfigs { topic, version } in empty {
             self.settle_at(image).await?;
-            let znode = path::topic_config(&topic);
-            let expected = expected_settings(&projector, &ProjectedEntity::Topic(topic)).remove(&znode);
+            let config_path = path::topic_config(&topic);
+            let expected = expected_settings(&projector, &ProjectedEntity::Topic(topic)).remove(&config_path);
             let Some(data) = expected.and_then(|expected| expected.data) else { continue };
             let Ok(version) = i32::try_from(version) else { continue };
 
-            let mut ops = vec![ZkOp::set_data(znode.as_str(), data, Some(ZkVersion(version)))];
-            ops.extend(self.notification_op(&znode));
+            let mut ops = vec![ZkOp::set_data(config_path.as_str(), data, Some(ZkVersion(version)))];
+            ops.extend(self.notification_op(&config_path));
             self.write_alone(ops).await?;
         }
         Ok(())

@@ -1,5 +1,6 @@
-//! The child of `/controller` that keeps an operator from deleting it by habit: `docs/design/claim.md`. A claim creates it;
-//! giving the role back and finalizing remove it.
+//! The child of `/controller` that keeps an operator from deleting that znode out of habit:
+//! `docs/design/claim.md`. A claim creates this guard. It is removed by a rollback, and when the migration is
+//! finalized.
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use zk_session::ZkOp;

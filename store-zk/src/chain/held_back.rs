@@ -62,6 +62,7 @@ pub(super) fn diff_foreign_change(
     if let Ok(records) = difference(pairs(from), pairs(to), image, context) {
         return ForeignChange { records, held_back: BTreeMap::new() };
     }
+
     let (from, _) = split(from, log_content, context);
     let (to, held_back) = split(to, log_content, context);
     let records = difference(pairs(&from), pairs(&to), image, context).unwrap_or_else(|error| {
@@ -85,16 +86,17 @@ pub(crate) fn without_held_back(
     image: &MetadataImage,
     context: &ImportContext,
 ) -> ZnodesByPath {
-    let says = expected_settings(projector, entity);
+    let log_content = expected_settings(projector, entity);
     let settings = only_settings(&znodes);
-    if settings != says {
+    if settings != log_content {
         znodes.retain(|path, _| !settings.contains_key(path));
-        let (rest, _) = split(&settings, &says, context);
+        let (importable, _) = split(&settings, &log_content, context);
         let has_quotas =
             matches!(entity, ProjectedEntity::User(_) | ProjectedEntity::Client(_) | ProjectedEntity::Ip(_));
         let is_same = has_quotas
-            && difference(pairs(&says), pairs(&rest), image, context).is_ok_and(|records| records.is_empty());
-        let replacement = if is_same { says } else { rest };
+            && difference(pairs(&log_content), pairs(&importable), image, context)
+                .is_ok_and(|records| records.is_empty());
+        let replacement = if is_same { log_content } else { importable };
         znodes.extend(replacement);
     }
     znodes
@@ -103,26 +105,27 @@ pub(crate) fn without_held_back(
 /// Returns the znodes with the log's content in place of what the log can't hold, and the parts that were replaced.
 fn split(
     znodes: &ZnodesByPath,
-    says: &ZnodesByPath,
+    log_content: &ZnodesByPath,
     context: &ImportContext,
 ) -> (ZnodesByPath, BTreeMap<String, HeldBackZnode>) {
-    let mut taken = ZnodesByPath::new();
+    let mut importable = ZnodesByPath::new();
     let mut held_back = BTreeMap::new();
-    for (path, there) in znodes {
-        let says = says.get(path);
-        let rest = match HeldBackZnode::of(path, there, context) {
-            None => Some(there.clone()),
+    for (path, znode) in znodes {
+        let in_log = log_content.get(path);
+        let replacement = match HeldBackZnode::of(path, znode, context) {
+            None => Some(znode.clone()),
             Some(held) => {
-                let rest = held.without_held_back_part(there, says);
+                let replacement = held.without_held_back_part(znode, in_log);
                 held_back.insert(path.clone(), held);
-                rest
+                replacement
             }
         };
-        taken.extend(rest.map(|rest| (path.clone(), rest)));
+        importable.extend(replacement.map(|replacement| (path.clone(), replacement)));
     }
-    (taken, held_back)
+    (importable, held_back)
 }
 
+/// The reasons why this znode can't be imported; empty if it can.
 fn problems(path: &str, znode: &Znode, context: &ImportContext) -> Vec<ImportProblem> {
     let mut importer = ZnodeImporter::new(context.clone());
     importer.import_znode(path, znode);
@@ -135,18 +138,19 @@ fn properties(znode: Option<&Znode>) -> BTreeMap<String, String> {
 
 impl HeldBackZnode {
     /// The part of the znode at `path` that the log can't hold, if any.
-    pub(super) fn of(path: &str, there: &Znode, context: &ImportContext) -> Option<Self> {
-        let found = problems(path, there, context);
+    pub(super) fn of(path: &str, znode: &Znode, context: &ImportContext) -> Option<Self> {
+        let found = problems(path, znode, context);
         if found.is_empty() {
             return None;
         }
-        let is_alone_held_back = |(name, text): &(String, String)| {
-            let alone = ConfigZnode([(name.clone(), text.clone())].into());
-            !problems(path, &Znode::new(alone.encode(), there.version), context).is_empty()
+        // Each property is imported on its own, to find out which ones cause the problems.
+        let is_held_back = |(name, value): &(String, String)| {
+            let alone = ConfigZnode([(name.clone(), value.clone())].into());
+            !problems(path, &Znode::new(alone.encode(), znode.version), context).is_empty()
         };
-        let part = match ConfigZnode::decode(there.content()) {
+        let part = match ConfigZnode::decode(znode.content()) {
             Ok(all) if ZnodeKind::of(path).has_properties() => {
-                HeldBackPart::Properties(ConfigZnode(all.0.into_iter().filter(is_alone_held_back).collect()))
+                HeldBackPart::Properties(ConfigZnode(all.0.into_iter().filter(is_held_back).collect()))
             }
             _ => HeldBackPart::Whole,
         };
@@ -158,18 +162,18 @@ impl HeldBackZnode {
         Self { problems, part: HeldBackPart::Whole }
     }
 
-    /// The znode `there`, with its held-back part replaced by the log's version of it (`says`).
-    fn without_held_back_part(&self, there: &Znode, says: Option<&Znode>) -> Option<Znode> {
-        let HeldBackPart::Properties(held) = &self.part else { return says.cloned() };
-        let mut rest = properties(Some(there));
-        let says = properties(says);
+    /// Returns `znode` with its held-back part replaced by the log's version of it (`in_log`).
+    fn without_held_back_part(&self, znode: &Znode, in_log: Option<&Znode>) -> Option<Znode> {
+        let HeldBackPart::Properties(held) = &self.part else { return in_log.cloned() };
+        let mut merged = properties(Some(znode));
+        let in_log = properties(in_log);
         for name in held.0.keys() {
-            match says.get(name) {
-                Some(text) => rest.insert(name.clone(), text.clone()),
-                None => rest.remove(name),
+            match in_log.get(name) {
+                Some(value) => merged.insert(name.clone(), value.clone()),
+                None => merged.remove(name),
             };
         }
-        Some(Znode::new(ConfigZnode(rest).encode(), there.version))
+        Some(Znode::new(ConfigZnode(merged).encode(), znode.version))
     }
 }
 

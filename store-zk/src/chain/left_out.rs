@@ -90,12 +90,14 @@ impl ChainActor {
         if touched.is_empty() {
             return;
         }
+
         let context = self.context(plan.notify);
         let projector = ImageProjector::new(&queued.batch.after, &context);
         // Compared with nothing, every znode of the entity is written, so the plan shows the size of each.
         let fits = |entity: &ProjectedEntity| {
-            let whole = plan_sync(&projector, entity, &BTreeMap::new());
-            whole.unrepresentable.is_empty() && !whole.ops.iter().any(|planned| self.is_oversize(planned))
+            let complete_plan = plan_sync(&projector, entity, &BTreeMap::new());
+            complete_plan.unrepresentable.is_empty()
+                && !complete_plan.ops.iter().any(|planned| self.is_oversize(planned))
         };
         touched.retain(fits);
         if let Some(plan) = self.queue.get_mut(self.cursor.batch).and_then(|queued| queued.plan.as_mut()) {

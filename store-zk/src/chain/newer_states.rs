@@ -75,15 +75,16 @@ impl SettledPartitions {
     }
 }
 
-/// Whether a partition of this topic has got a new leader epoch since `base`. It can then be disputed although ZooKeeper equals the log.
+/// Whether a partition of this topic has got a new leader epoch since `base`. Such a partition can be disputed
+/// even if ZooKeeper equals the log.
 pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: &MetadataImage) -> bool {
     let Some(topic_id) = image.topics().id(name) else { return false };
-    image.topics().partitions(topic_id).any(|(partition, own)| {
+    image.topics().partitions(topic_id).any(|(partition, in_log)| {
         let base_epoch = match base.topics().partition(topic_id, partition) {
             Some(base) => base.leader_epoch,
             None => LeaderEpoch(0),
         };
-        own.leader_epoch != base_epoch
+        in_log.leader_epoch != base_epoch
     })
 }
 
@@ -125,6 +126,7 @@ pub(super) fn compare_topic(
         // log had replaced it with a new topic before.
         let was_served = overrules && !znodes.contains_key(&path::pending_deletion(name));
         let is_new = was_served && (own_id.is_none() || base_id != Some(topic_id));
+
         // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
         let is_restored = matches!(scope, ImportScope::Overruling { is_restored: true, .. });
         let log_has_rival_topic = own_id.is_some() && (own_id != base_id || is_restored);
@@ -134,6 +136,7 @@ pub(super) fn compare_topic(
                 .disputed
                 .push(format!("every partition of {name} (the two sides have different topics of that name)"));
         }
+
         if is_new && (own_id.is_none() || !is_restored) {
             let removal = own_id.into_iter().flat_map(|topic_id| image.topic_removal(topic_id));
             records.splice(..0, removal.map(|removal| VersionedRecord::new(removal, 0)));
@@ -144,62 +147,62 @@ pub(super) fn compare_topic(
 
     let version = context.metadata_version.partition_record_version();
     for record in records {
-        let MetadataRecord::Partition(found) = record.record else { continue };
-        let Some(own) = image.topics().partition(topic_id, found.partition_id) else {
+        let MetadataRecord::Partition(in_zk) = record.record else { continue };
+        let Some(in_log) = image.topics().partition(topic_id, in_zk.partition_id) else {
             if overrules {
-                newer.records.push(VersionedRecord::new(found, record.version));
+                newer.records.push(VersionedRecord::new(in_zk, record.version));
             }
             continue;
         };
-        if is_disputed(&found, own, image, scope)
-            && !is_settled(&found, own, znodes.get(&path::partition_state(name, found.partition_id)), scope)
-            && let Some((ours, theirs)) = leaders(&found, own)
+        if is_disputed(&in_zk, in_log, image, scope)
+            && !is_settled(&in_zk, in_log, znodes.get(&path::partition_state(name, in_zk.partition_id)), scope)
+            && let Some((ours, theirs)) = leaders(&in_zk, in_log)
         {
-            let partition = found.partition_id;
+            let partition = in_zk.partition_id;
             let code = MessageCode::PartitionDisputed.about(format_args!("{name}-{partition}"));
             tracing::debug!(%code, %ours, %theirs, "a partition is disputed");
             newer.disputed.push(format!("{name}-{partition} (broker {ours} in the log, broker {theirs} in ZooKeeper)"));
         }
 
-        let winner = if overrules && is_split(&found, own, image) {
-            winner_of_split(found, own, version)
-        } else if is_newer(&found, own, overrules) {
-            Some(found)
+        let winner = if overrules && is_split(&in_zk, in_log, image) {
+            winner_of_split(in_zk, in_log, version)
+        } else if is_newer(&in_zk, in_log, overrules) {
+            Some(in_zk)
         } else {
             None
         };
         if let Some(winner) = winner {
-            newer.records.push(VersionedRecord::new(with_epochs_above_both(winner, own, version), version));
+            newer.records.push(VersionedRecord::new(with_epochs_above_both(winner, in_log, version), version));
         }
     }
     Ok(newer)
 }
 
-/// The leaders in the log and in ZooKeeper. For a side that has none now, the broker that is left in its ISR stands in.
-fn leaders(found: &PartitionRecord, own: &PartitionRegistration) -> Option<(NodeId, NodeId)> {
-    let ours = own.leader.or(own.isr.first().copied())?;
-    let theirs = found.leader.known().or(found.isr.first().copied())?;
-    Some((ours, theirs))
+/// The leaders in the log and in ZooKeeper. If a side has no leader, the first broker of its ISR is used instead.
+fn leaders(in_zk: &PartitionRecord, in_log: &PartitionRegistration) -> Option<(NodeId, NodeId)> {
+    let log_leader = in_log.leader.or(in_log.isr.first().copied())?;
+    let zk_leader = in_zk.leader.known().or(in_zk.isr.first().copied())?;
+    Some((log_leader, zk_leader))
 }
 
 /// Whether this sync has already decided on the partition: either the log has taken over ZooKeeper's state, or the sync
 /// has overwritten the `state` znode.
 fn is_settled(
-    found: &PartitionRecord,
-    own: &PartitionRegistration,
+    in_zk: &PartitionRecord,
+    in_log: &PartitionRegistration,
     state: Option<&Znode>,
     scope: ImportScope<'_>,
 ) -> bool {
     let ImportScope::Overruling { settled, .. } = scope else { return false };
     let state = state.and_then(|znode| PartitionState::decode(znode.content()?).ok());
-    let was_imported = settled.imported.contains(&(found.topic_id, found.partition_id, own.leader_epoch))
-        && has_same_leader_and_isr(found, own);
+    let was_imported = settled.imported.contains(&(in_zk.topic_id, in_zk.partition_id, in_log.leader_epoch))
+        && has_same_leader_and_isr(in_zk, in_log);
     let was_overwritten = state.is_some_and(|state| settled.claim_epochs.contains(&state.controller_epoch));
     was_imported || was_overwritten
 }
 
-/// Whether either side may have acknowledged messages that the other lacks. Here and below, `found` is the partition in
-/// ZooKeeper, and `own` is the partition in the log.
+/// Whether either side may have acknowledged messages that the other lacks. `in_zk` is the partition in
+/// ZooKeeper, and `in_log` is the partition in the log.
 ///
 /// That is the case if ZooKeeper's leader is not in the log's ISR, and that ISR has a broker in KRaft mode, because
 /// such a broker has not followed the other controller. Without overruling, this only matters if ZooKeeper has the
@@ -211,50 +214,52 @@ fn is_settled(
 ///   as the follower of an earlier one.
 /// - A broker's present mode, because the rolling restart may have continued.
 fn is_disputed(
-    found: &PartitionRecord,
-    own: &PartitionRegistration,
+    in_zk: &PartitionRecord,
+    in_log: &PartitionRegistration,
     image: &MetadataImage,
     scope: ImportScope<'_>,
 ) -> bool {
-    let Some((_, theirs)) = leaders(found, own) else { return false };
-    let has_dropped_out = !own.isr.contains(&theirs) && own.isr.iter().any(|id| is_in_kraft_mode(*id, image));
+    let Some((_, zk_leader)) = leaders(in_zk, in_log) else { return false };
+    let zk_leader_dropped_out =
+        !in_log.isr.contains(&zk_leader) && in_log.isr.iter().any(|id| is_in_kraft_mode(*id, image));
     let ImportScope::Overruling { base, .. } = scope else {
-        return has_dropped_out && found.leader_epoch > own.leader_epoch;
+        return zk_leader_dropped_out && in_zk.leader_epoch > in_log.leader_epoch;
     };
-    has_dropped_out || !has_one_history(found, own, base)
+    zk_leader_dropped_out || !has_one_history(in_zk, in_log, base)
 }
 
 /// Whether the log has not touched the partition since `base`, or one broker has led it throughout.
-fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: &MetadataImage) -> bool {
-    let Some(base) = base.topics().partition(found.topic_id, found.partition_id) else {
-        return has_same_leader_and_isr(found, own) && found.leader_epoch.max(own.leader_epoch) == LeaderEpoch(0);
+fn has_one_history(in_zk: &PartitionRecord, in_log: &PartitionRegistration, base: &MetadataImage) -> bool {
+    let Some(base) = base.topics().partition(in_zk.topic_id, in_zk.partition_id) else {
+        return has_same_leader_and_isr(in_zk, in_log) && in_zk.leader_epoch.max(in_log.leader_epoch) == LeaderEpoch(0);
     };
     // Moving to another leader and back takes two epochs. So the same leader, at most one epoch later, has led
     // throughout.
-    let has_one_leader = [(own.leader, own.leader_epoch), (found.leader.known(), found.leader_epoch)]
+    let has_one_leader = [(in_log.leader, in_log.leader_epoch), (in_zk.leader.known(), in_zk.leader_epoch)]
         .iter()
         .all(|(leader, epoch)| *leader == base.leader && epoch.0 <= base.leader_epoch.0.saturating_add(1));
     // That leader may have acknowledged messages by either side's ISR. So the ISR that wins must be a subset of the
     // other.
-    if is_newer(found, own, true) {
-        own.partition_epoch == base.partition_epoch || has_one_leader && is_within(&found.isr, &own.isr)
+    if is_newer(in_zk, in_log, true) {
+        in_log.partition_epoch == base.partition_epoch || has_one_leader && is_within(&in_zk.isr, &in_log.isr)
     } else {
-        has_one_leader && is_within(&own.isr, &found.isr)
+        has_one_leader && is_within(&in_log.isr, &in_zk.isr)
     }
 }
 
-fn has_same_leader_and_isr(found: &PartitionRecord, own: &PartitionRegistration) -> bool {
-    found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr)
+fn has_same_leader_and_isr(in_zk: &PartitionRecord, in_log: &PartitionRegistration) -> bool {
+    in_zk.leader.known() == in_log.leader && is_within(&in_zk.isr, &in_log.isr) && is_within(&in_log.isr, &in_zk.isr)
 }
 
-fn is_within(some: &[NodeId], all: &[NodeId]) -> bool {
-    some.iter().all(|id| all.contains(id))
+fn is_within(subset: &[NodeId], superset: &[NodeId]) -> bool {
+    subset.iter().all(|id| superset.contains(id))
 }
 
 fn is_in_kraft_mode(broker: NodeId, image: &MetadataImage) -> bool {
     image.cluster().broker(broker).is_some_and(|registration| !registration.is_migrating_zk_broker)
 }
 
+/// Imports the topic's znodes as records. The topic gets `id` if its znode has none.
 fn import(
     name: &str,
     znodes: &ZnodesByPath,
@@ -280,49 +285,49 @@ fn import(
 
 /// Whether the log's ISR has only brokers in KRaft mode, which the other controller took for dead, and ZooKeeper has no
 /// leader among them.
-fn is_split(found: &PartitionRecord, own: &PartitionRegistration, image: &MetadataImage) -> bool {
-    let is_apart = found.leader.known().is_none() || !found.isr.iter().any(|id| own.isr.contains(id));
-    own.leader.is_some() && own.isr.iter().all(|id| is_in_kraft_mode(*id, image)) && is_apart
+fn is_split(in_zk: &PartitionRecord, in_log: &PartitionRegistration, image: &MetadataImage) -> bool {
+    let is_disjoint = in_zk.leader.known().is_none() || !in_zk.isr.iter().any(|id| in_log.isr.contains(id));
+    in_log.leader.is_some() && in_log.isr.iter().all(|id| is_in_kraft_mode(*id, image)) && is_disjoint
 }
 
 /// Resolves a split: ZooKeeper's state wins if it has a leader and an ISR that is at least as large, and otherwise the
 /// log's does. Returns the winner with ZooKeeper's epochs, or `None` if the log wins and already has the higher leader
 /// epoch.
-fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> Option<PartitionRecord> {
-    if found.leader.known().is_some() && found.isr.len() >= own.isr.len() {
-        return Some(found);
+fn winner_of_split(in_zk: PartitionRecord, in_log: &PartitionRegistration, version: i16) -> Option<PartitionRecord> {
+    if in_zk.leader.known().is_some() && in_zk.isr.len() >= in_log.isr.len() {
+        return Some(in_zk);
     }
-    if found.leader_epoch < own.leader_epoch {
+    if in_zk.leader_epoch < in_log.leader_epoch {
         return None;
     }
     Some(PartitionRecord {
-        leader_epoch: found.leader_epoch,
-        partition_epoch: found.partition_epoch,
-        ..own.to_record(found.topic_id, found.partition_id, version)
+        leader_epoch: in_zk.leader_epoch,
+        partition_epoch: in_zk.partition_epoch,
+        ..in_log.to_record(in_zk.topic_id, in_zk.partition_id, version)
     })
 }
 
 /// Whether ZooKeeper's state is newer than the log's. Within the same leader epoch that is only possible when
 /// overruling.
-fn is_newer(found: &PartitionRecord, own: &PartitionRegistration, overrules: bool) -> bool {
+fn is_newer(in_zk: &PartitionRecord, in_log: &PartitionRegistration, overrules: bool) -> bool {
     // A leader changes its ISR without a new leader epoch.
-    let has_moved_on =
-        found.leader.known() != own.leader || found.partition_epoch >= own.partition_epoch && found.isr != *own.isr;
-    if found.leader_epoch == own.leader_epoch {
-        return overrules && has_moved_on;
+    let has_later_change = in_zk.leader.known() != in_log.leader
+        || in_zk.partition_epoch >= in_log.partition_epoch && in_zk.isr != *in_log.isr;
+    if in_zk.leader_epoch == in_log.leader_epoch {
+        return overrules && has_later_change;
     }
-    found.leader_epoch > own.leader_epoch
+    in_zk.leader_epoch > in_log.leader_epoch
 }
 
 /// ZooKeeper's partition with epochs above both sides', and with the directories that only the log knows.
-fn with_epochs_above_both(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> PartitionRecord {
+fn with_epochs_above_both(in_zk: PartitionRecord, in_log: &PartitionRegistration, version: i16) -> PartitionRecord {
     let known: BTreeMap<NodeId, DirectoryId> =
-        own.replicas.iter().copied().zip(own.directories_per_replica()).collect();
+        in_log.replicas.iter().copied().zip(in_log.directories_per_replica()).collect();
     let directory = |replica| known.get(replica).copied().unwrap_or(DirectoryId::MIGRATING);
     PartitionRecord {
-        leader_epoch: LeaderEpoch(found.leader_epoch.max(own.leader_epoch).0.saturating_add(1)),
-        partition_epoch: PartitionEpoch(found.partition_epoch.max(own.partition_epoch).0.saturating_add(1)),
-        directories: if version >= 1 { found.replicas.iter().map(directory).collect() } else { Vec::new() },
-        ..found
+        leader_epoch: LeaderEpoch(in_zk.leader_epoch.max(in_log.leader_epoch).0.saturating_add(1)),
+        partition_epoch: PartitionEpoch(in_zk.partition_epoch.max(in_log.partition_epoch).0.saturating_add(1)),
+        directories: if version >= 1 { in_zk.replicas.iter().map(directory).collect() } else { Vec::new() },
+        ..in_zk
     }
 }

@@ -4,8 +4,8 @@
 //! znode (Kafka: `ZkProducerIdManager`). So we overwrite the block only at the version that we know. If another block
 //! has been written, the log has to learn of it first.
 //!
-//! Brokers without migration settings may also take ids themselves, at any time. Then the log gets a [`ReservedRange`] instead, and
-//! its blocks are not written.
+//! Brokers without migration settings may also take ids themselves, at any time. In that case the log hands out ids
+//! from a [`ReservedRange`], and its blocks are not written to ZooKeeper.
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ProducerId;
@@ -30,6 +30,7 @@ impl ChainActor {
         if keeps_range || self.claimant.settings != SettingsAuthority::InZooKeeper {
             return Ok(None);
         }
+
         for _ in 0..RESERVATIONS_MAX {
             self.barrier().await?;
             let node = match self.window.session().get_data(path::PRODUCER_IDS).await {
@@ -40,6 +41,7 @@ impl ChainActor {
                     continue;
                 }
             };
+
             let (range, op) = plan_reservation(node.as_ref(), next, self.options.secure)?;
             let marker = self.window.confirmed().marker.clone();
             self.window.issue(marker, vec![op], MultiContent { indices: Vec::new(), last: false });
@@ -62,19 +64,20 @@ impl ChainActor {
         let Some(queued) = self.queue.get(self.cursor.batch) else { return RepairOutcome::Ready };
 
         let from = usize::try_from(self.cursor.op).unwrap_or(usize::MAX);
-        let mut rest = queued.plan.iter().flat_map(|plan| plan.ops.iter().skip(from));
-        if !rest.any(|planned| planned.entity == ProjectedEntity::ProducerIds) {
+        let mut remaining_ops = queued.plan.iter().flat_map(|plan| plan.ops.iter().skip(from));
+        if !remaining_ops.any(|planned| planned.entity == ProjectedEntity::ProducerIds) {
             return RepairOutcome::Ready;
         }
         if !self.window.is_empty() {
             return RepairOutcome::WaitForInFlight;
         }
 
-        let known = queued.batch.before.producer_id();
+        let next_in_log = queued.batch.before.producer_id();
         match self.window.session().get_data(path::PRODUCER_IDS).await {
             Ok(node) => {
-                let there = ProducerIdBlock::decode(Some(&node.data)).ok().flatten().map(|block| block.next());
-                if there > known {
+                let next_in_zookeeper =
+                    ProducerIdBlock::decode(Some(&node.data)).ok().flatten().map(|block| block.next());
+                if next_in_zookeeper > next_in_log {
                     self.stop_for_foreign_producer_ids().await;
                     return RepairOutcome::Failed;
                 }

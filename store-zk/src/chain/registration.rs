@@ -1,5 +1,6 @@
-//! The active controller's entry in `/brokers/ids`, for brokers of Kafka 2.8. They look its address up there when they shut down, and
-//! without it they stop while they still lead partitions (`KafkaServer.controlledShutdown`).
+//! The active controller's entry in `/brokers/ids`, for brokers of Kafka 2.8. They look up the controller's address
+//! there when they shut down. Without the entry they stop while they still lead partitions
+//! (`KafkaServer.controlledShutdown`).
 //!
 //! A claim creates the entry as an ephemeral znode of the chain's session, so it disappears with the chain. A rollback
 //! deletes it, because the brokers' own controller would take it for a broker.
@@ -28,7 +29,8 @@ pub struct ControllerZnodeRegistration {
 }
 
 impl ControllerZnodeRegistration {
-    /// The operations for the claim of controller `id`. They replace the entry of its earlier session, and leave a broker's alone.
+    /// The operations for the claim of controller `id`. They replace an entry from the controller's earlier session,
+    /// but never the entry of a broker.
     pub(super) async fn plan(&self, session: &Arc<dyn ZkSession>, id: NodeId, secure: bool) -> Result<Vec<ZkOp>> {
         if self.relays.is_empty() || self.oldest_release.get() > BrokerRelease::V2_8 {
             return Ok(Vec::new());

@@ -51,6 +51,7 @@ impl ChainActor {
         if matches!(failure, MultiFailure::Unknown(_) | MultiFailure::MarkerMoved) {
             self.mark_in_doubt();
         }
+
         match failure {
             MultiFailure::Deposed => {
                 let error = Error::not_applied(
@@ -80,7 +81,8 @@ impl ChainActor {
         }
     }
 
-    /// Another client wrote where one of our ops was to go. Neither that multi nor anything behind it is applied.
+    /// Handles an op that was refused because another client had written its znode. Neither the op's multi nor any
+    /// later one is applied.
     async fn handle_foreign_write(
         &mut self,
         unsettled: &VecDeque<UnsettledMulti<MultiContent>>,
@@ -135,9 +137,9 @@ impl ChainActor {
         let ZnodeKind::TopicConfig(name) = ZnodeKind::of(path) else { return false };
         let id = queued.batch.after.topics().id(name);
         // An error here can be ignored, because the next request will run into it too.
-        let there = self.window.session().get_data(&path::topic(name)).await;
-        let there = there.ok().and_then(|node| TopicZnode::decode(&node.data).ok());
-        there.is_some_and(|there| there.topic_id.is_none() || there.topic_id == id)
+        let existing = self.window.session().get_data(&path::topic(name)).await;
+        let existing = existing.ok().and_then(|node| TopicZnode::decode(&node.data).ok());
+        existing.is_some_and(|existing| existing.topic_id.is_none() || existing.topic_id == id)
     }
 
     /// Replans an op that was refused, based on the present state.
@@ -175,20 +177,21 @@ impl ChainActor {
         })
     }
 
-    /// The plan was made for another state of ZooKeeper. Makes all of ZooKeeper equal to the newest image submitted,
-    /// which is where the queue leads anyway.
+    /// Recovers when ZooKeeper is not in the state that the plan was made for. A full sync makes all of ZooKeeper equal
+    /// to the newest image submitted, which is the state that the queued batches would have produced.
     ///
-    /// If `claim` is set, ZooKeeper is claimed again first. That is needed when the marker's version is unknown.
-    async fn repair_by_sync(&mut self, claim: bool) {
+    /// If `must_reclaim` is set, ZooKeeper is claimed again first. That is needed when the marker's version is unknown.
+    async fn repair_by_sync(&mut self, must_reclaim: bool) {
         let Some(image) = self.queue.back().map(|queued| queued.batch.after.clone()) else {
-            if claim {
+            if must_reclaim {
                 self.reclaim().await;
             }
             return;
         };
+
         tracing::warn!("running a full sync to repair it");
         let mut queue = std::mem::take(&mut self.queue);
-        let claimed = if claim { self.try_reclaim().await } else { Ok(()) };
+        let claimed = if must_reclaim { self.try_reclaim().await } else { Ok(()) };
         let result = match claimed {
             Ok(()) => Box::pin(self.full_sync(&image, &MetadataImage::empty())).await,
             Err(error) => Err(Error::unknown(error.kind(), error.to_string())),
@@ -200,6 +203,7 @@ impl ChainActor {
                 Err(Error::unknown(ErrorKind::Conflict, "ZooKeeper has changes that the log lacks; claim it again"))
             }
         });
+
         match result {
             Ok(()) => {
                 for queued in &mut queue {
@@ -219,7 +223,8 @@ impl ChainActor {
         }
     }
 
-    /// The connection is lost, but the session may still exist: continues after what was applied.
+    /// Handles a lost connection, whose session may still exist: reconnects, and continues after the last multi that
+    /// was applied.
     async fn resume(&mut self, unsettled: VecDeque<UnsettledMulti<MultiContent>>) {
         loop {
             self.connection_losses += 1;
@@ -246,8 +251,8 @@ impl ChainActor {
 
     /// Pauses from the second loss in a row on, longer each time, because reconnecting puts load on the server too.
     pub(super) async fn pause_after_losses(&mut self) {
-        if let Some(again) = self.connection_losses.checked_sub(2) {
-            tokio::time::sleep(RESUME_PAUSE * 2u32.pow(again.min(LOSSES_MAX))).await;
+        if let Some(doublings) = self.connection_losses.checked_sub(2) {
+            tokio::time::sleep(RESUME_PAUSE * 2u32.pow(doublings.min(LOSSES_MAX))).await;
         }
     }
 
@@ -276,7 +281,7 @@ impl ChainActor {
         let confirmed = self.window.confirmed().clone();
         self.window.restart(Arc::clone(&session), self.zk.epoch_zk_version, confirmed);
         self.watch(&session);
-        // This settles everything that the server had received from us, and a later read sees all of it.
+        // After the barrier, the server has processed everything that it received from us, so the read sees all of it.
         self.window.barrier().await?;
         match session.get_data(path::MIGRATION).await {
             Ok(node) => self.applied_of(unsettled, &node).ok_or(MultiFailure::MarkerMoved),
@@ -293,12 +298,13 @@ impl ChainActor {
         if !versions.is_multiple_of(VERSIONS_PER_MULTI) {
             return None;
         }
+
         let applied = usize::try_from(versions / VERSIONS_PER_MULTI).ok()?;
-        let written = match applied.checked_sub(1) {
+        let expected_marker = match applied.checked_sub(1) {
             None => &confirmed.marker,
             Some(last) => &unsettled.get(last)?.marker,
         };
-        if node.data == written.encode() { Some(applied) } else { None }
+        if node.data == expected_marker.encode() { Some(applied) } else { None }
     }
 
     /// Continues after the first `applied` unsettled multis, which are in ZooKeeper. The rest will never be applied.
@@ -316,10 +322,10 @@ impl ChainActor {
     /// Opens another connection for the session. Keeps trying for one session timeout, after which the session counts
     /// as expired.
     async fn reconnect_session(&mut self) -> std::result::Result<Arc<dyn ZkSession>, ZkError> {
-        let lost = Arc::clone(self.window.session());
-        let deadline = tokio::time::Instant::now() + lost.session_timeout();
+        let lost_session = Arc::clone(self.window.session());
+        let deadline = tokio::time::Instant::now() + lost_session.session_timeout();
         loop {
-            match lost.resume().await {
+            match lost_session.resume().await {
                 Ok(session) => return Ok(session),
                 Err(error) if error.cause() == Some(UnknownCause::ConnectionLost) => {
                     if tokio::time::Instant::now() >= deadline {
@@ -394,10 +400,10 @@ impl ChainActor {
         if queued.batch.expected() != position {
             return false;
         }
-        let Some(begun) = self.partial_batch_state() else { return true };
-        let has_same_end = begun.batch_end == Some(queued.batch.end().end_offset);
+        let Some(partial_batch) = self.partial_batch_state() else { return true };
+        let has_same_end = partial_batch.batch_end == Some(queued.batch.end().end_offset);
         // A plan that was made with another setting for notifications has other ops.
-        let has_same_ops = queued.plan.as_ref().is_none_or(|plan| plan.notify == begun.notify);
+        let has_same_ops = queued.plan.as_ref().is_none_or(|plan| plan.notify == partial_batch.notify);
         has_same_end && has_same_ops
     }
 

@@ -43,6 +43,7 @@ const ANNOUNCEMENTS: [(&str, &str); 4] = [
 /// What is known about the settings that brokers write too. It only saves work: where something is unknown, everything
 /// is compared.
 pub(super) struct SharedSettingsState {
+    /// Signalled whenever a broker may have written settings.
     noticed: Arc<Notify>,
     /// The tasks that watch for new notifications and topics, and signal `noticed`. They end when this is dropped.
     watching: JoinSet<()>,
@@ -67,16 +68,11 @@ fn count_created_children(parent: Option<Stat>) -> i32 {
 impl SharedSettingsState {
     pub(super) fn watch(session: &Arc<dyn ZkSession>, noticed: Arc<Notify>) -> Self {
         let watching = JoinSet::new();
-        let seen = HashMap::new();
-        let mut this = Self {
-            noticed,
-            watching,
-            created_child_counts: seen,
-            held_back: BTreeMap::new(),
-            missing: BTreeSet::new(),
-        };
-        this.restart_watches(session);
-        this
+        let created_child_counts = HashMap::new();
+        let mut state =
+            Self { noticed, watching, created_child_counts, held_back: BTreeMap::new(), missing: BTreeSet::new() };
+        state.restart_watches(session);
+        state
     }
 
     pub(super) fn restart_watches(&mut self, session: &Arc<dyn ZkSession>) {
@@ -111,21 +107,24 @@ impl SharedSettingsState {
         session: &Arc<dyn ZkSession>,
         reader: &BulkReader,
     ) -> Result<Option<BTreeSet<ProjectedEntity>>> {
-        let asked = ANNOUNCEMENTS.map(|(root, prefix)| (root, prefix, session.exists(root)));
+        let requests = ANNOUNCEMENTS.map(|(root, prefix)| (root, prefix, session.exists(root)));
         let mut unread = Vec::new();
-        let mut known = true;
-        for (root, prefix, stat) in asked {
-            let made = count_created_children(
+        let mut knows_what_is_new = true;
+        for (root, prefix, stat) in requests {
+            let created = count_created_children(
                 stat.await.map_err(|error| zk_error("read of the change notifications", error))?,
             );
-            match self.created_child_counts.insert(root, made).filter(|seen| *seen <= made) {
-                Some(seen) => unread.extend((seen..made).map(|number| (root, format!("{prefix}{number:010}")))),
-                None => known = false,
+            match self.created_child_counts.insert(root, created).filter(|created_before| *created_before <= created) {
+                Some(created_before) => {
+                    unread.extend((created_before..created).map(|number| (root, format!("{prefix}{number:010}"))))
+                }
+                None => knows_what_is_new = false,
             }
         }
-        if !known {
+        if !knows_what_is_new {
             return Ok(None);
         }
+
         let found = reader.nodes(unread.iter().map(|(_, path)| path.clone()).collect()).await?;
         let mut announced = BTreeSet::new();
         for ((root, _), znode) in unread.iter().zip(found) {
@@ -207,13 +206,13 @@ impl ChainActor {
             if everything {
                 shared.created_child_counts.clear();
             }
-            let compared = self.compare_settings(&mut shared, image).await;
-            if compared.is_err() {
+            let result = self.compare_settings(&mut shared, image).await;
+            if result.is_err() {
                 shared.created_child_counts.clear();
             }
             self.shared_settings = Some(shared);
             self.publish_held_back();
-            match compared.map_err(|error| (self.classify_read_failure(&error), error)) {
+            match result.map_err(|error| (self.classify_read_failure(&error), error)) {
                 Ok(records) => return Ok(records),
                 Err((Some(failure), _)) => self.settle(failure).await,
                 Err((None, error)) => return Err(error),
@@ -253,10 +252,10 @@ impl ChainActor {
         }
 
         let announced = shared.read_announced(&session, &reader).await?;
-        let everything = announced.is_none();
+        let compares_everything = announced.is_none();
         let mut records = self.import_brokers_topics(shared, &session, &reader, image).await?;
         let mut to_compare: Vec<ProjectedEntity> = announced.into_iter().flatten().collect();
-        if everything {
+        if compares_everything {
             for kind in EntityKind::ALL {
                 to_compare.extend(list_entities(&reader, &projector, kind).await?);
             }
@@ -268,35 +267,36 @@ impl ChainActor {
             _ => true,
         });
 
-        // `settled` counts the entities that have settings in the log. `gone` collects those that have lost all of them
-        // in ZooKeeper, and `missing` the part of these that the log keeps anyway, because it looks like data loss.
-        let mut settled = 0;
+        // How many entities have settings in the log.
+        let mut with_settings = 0;
+        // The entities that have lost all of their settings in ZooKeeper.
         let mut gone = Vec::new();
+        // Those among them whose settings the log keeps anyway, because ZooKeeper seems to have lost data.
         let mut missing = Vec::new();
         for chunk in to_compare.chunks(ENTITIES_PER_CHUNK) {
             let mut found = read_settings(&reader, chunk).await?;
             for entity in chunk {
-                let from = expected_settings(&projector, entity);
-                let to = found.remove(entity).unwrap_or_default();
-                self.options.rechecks.note_read(entity, &to);
-                if to.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
+                let in_log = expected_settings(&projector, entity);
+                let in_zookeeper = found.remove(entity).unwrap_or_default();
+                self.options.rechecks.note_read(entity, &in_zookeeper);
+                if in_zookeeper.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
                     // Brokers never delete this znode while the topic exists, so it was never created, which means that
                     // there are no configs.
                     continue;
                 }
 
                 let ForeignChange { records: changes, held_back } =
-                    held_back::diff_foreign_change(&from, &to, &from, image, &import);
+                    held_back::diff_foreign_change(&in_log, &in_zookeeper, &in_log, image, &import);
                 shared.set_held_back(entity, held_back);
-                settled += usize::from(has_any_settings(&from));
+                with_settings += usize::from(has_any_settings(&in_log));
                 if changes.is_empty() {
                     continue;
                 }
-                if has_any_settings(&from) && !has_any_settings(&to) {
+                if has_any_settings(&in_log) && !has_any_settings(&in_zookeeper) {
                     // When brokers remove configs, they leave an empty znode.
-                    let as_brokers_do =
-                        !to.is_empty() || matches!(entity, ProjectedEntity::Acl(..) | ProjectedEntity::Token(_));
-                    gone.push((entity.clone(), changes, as_brokers_do));
+                    let looks_deliberate = !in_zookeeper.is_empty()
+                        || matches!(entity, ProjectedEntity::Acl(..) | ProjectedEntity::Token(_));
+                    gone.push((entity.clone(), changes, looks_deliberate));
                     continue;
                 }
                 tracing::info!(%entity, "a broker changed settings in ZooKeeper; updating the metadata log");
@@ -304,21 +304,22 @@ impl ChainActor {
             }
         }
 
-        if everything {
-            if self.hold_back_mass_deletion(settled, gone.len()).is_some() {
+        if compares_everything {
+            if self.hold_back_mass_deletion(with_settings, gone.len()).is_some() {
                 // So many are gone that ZooKeeper may have lost data. Trust only the removals that a broker has
                 // announced, as it does with every removal that it makes.
-                let named = read_recently_announced(&reader).await?;
-                let is_announced =
-                    |(entity, _, as_brokers_do): &(ProjectedEntity, _, bool)| *as_brokers_do && named.contains(entity);
+                let recently_announced = read_recently_announced(&reader).await?;
+                let is_announced = |(entity, _, looks_deliberate): &(ProjectedEntity, _, bool)| {
+                    *looks_deliberate && recently_announced.contains(entity)
+                };
                 (gone, missing) = gone.into_iter().partition(is_announced);
             }
-            let emptied = self.hold_back_mass_deletion(settled, missing.len());
+            let mass_deletion = self.hold_back_mass_deletion(with_settings, missing.len());
             shared.set_held_back(
                 &ProjectedEntity::Containers,
-                emptied.iter().map(|held| ("/".to_owned(), held.clone())).collect(),
+                mass_deletion.iter().map(|held| ("/".to_owned(), held.clone())).collect(),
             );
-            if emptied.is_none() {
+            if mass_deletion.is_none() {
                 gone.append(&mut missing);
             }
             shared.missing = missing.into_iter().map(|(entity, ..)| entity).collect();
@@ -331,9 +332,9 @@ impl ChainActor {
         Ok(records)
     }
 
-    /// The problem to report if too many (`gone`) of the entities with settings in the log (`settled`) have none in
-    /// ZooKeeper; otherwise `None`. It is more likely that ZooKeeper was emptied, or restored from a backup, than that
-    /// all of them were deleted.
+    /// Returns a problem to report if too many entities have lost their settings in ZooKeeper, because it is then more
+    /// likely that ZooKeeper was emptied, or restored from a backup, than that clients deleted all of them. `settled`
+    /// entities have settings in the log, and `gone` of those have none in ZooKeeper.
     fn hold_back_mass_deletion(&self, settled: usize, gone: usize) -> Option<HeldBackZnode> {
         if gone <= DELETIONS_ALWAYS_ALLOWED || gone as f64 <= self.options.deletions_share_max * settled as f64 {
             return None;
@@ -359,10 +360,11 @@ impl ChainActor {
         image: &MetadataImage,
     ) -> Result<Vec<VersionedRecord>> {
         let topics = session.exists(path::TOPICS).await.map_err(|error| zk_error("read of /brokers/topics", error))?;
-        let made = count_created_children(topics);
+        let created = count_created_children(topics);
 
         let is_new = |entity: &ProjectedEntity| matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none());
-        let mut new: Vec<String> = if shared.created_child_counts.insert(path::TOPICS, made) == Some(made) {
+        let mut new_topics: Vec<String> = if shared.created_child_counts.insert(path::TOPICS, created) == Some(created)
+        {
             // No topic was created since the last pass. Check only those that were held back, because they may have
             // been repaired.
             let held_back = shared.held_back.keys().filter(|entity| is_new(entity));
@@ -374,18 +376,18 @@ impl ChainActor {
         } else {
             reader.children(path::TOPICS).await?
         };
-        new.retain(|name| image.topics().id(name).is_none());
-        if !new.is_empty() {
-            let leaving = reader.children(path::PENDING_DELETIONS).await?;
-            new.retain(|name| !leaving.contains(name));
+        new_topics.retain(|name| image.topics().id(name).is_none());
+        if !new_topics.is_empty() {
+            let being_deleted = reader.children(path::PENDING_DELETIONS).await?;
+            new_topics.retain(|name| !being_deleted.contains(name));
         }
         shared.held_back.retain(|entity, _| !is_new(entity));
 
         let mut records = Vec::new();
-        for name in new {
+        for name in new_topics {
             // The settings are read before they are imported, so they are no newer than what the log gets.
-            let config = path::topic_config(&name);
-            let there = reader.nodes(vec![config.clone()]).await?.pop().flatten();
+            let config_path = path::topic_config(&name);
+            let config_znode = reader.nodes(vec![config_path.clone()]).await?.pop().flatten();
             let id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), &name);
             let import = self.import_context(image);
 
@@ -394,8 +396,8 @@ impl ChainActor {
             let mut importer = ZnodeImporter::new(import.clone())
                 .with_known_topic_ids(Arc::new([(name.clone(), id)].into()))
                 .with_bad_topic_configs_skipped();
-            let mut made = Vec::new();
-            load_named_topics(reader, std::slice::from_ref(&name), &mut importer, &mut made).await?;
+            let mut topic_records = Vec::new();
+            load_named_topics(reader, std::slice::from_ref(&name), &mut importer, &mut topic_records).await?;
 
             let held_back = match importer.finish() {
                 Ok(_) => {
@@ -403,8 +405,10 @@ impl ChainActor {
                         topic = name,
                         "a broker created a topic in ZooKeeper; adding it to the metadata log"
                     );
-                    records.append(&mut made);
-                    there.and_then(|there| Some((config.clone(), HeldBackZnode::of(&config, &there, &import)?)))
+                    records.append(&mut topic_records);
+                    config_znode.and_then(|config_znode| {
+                        Some((config_path.clone(), HeldBackZnode::of(&config_path, &config_znode, &import)?))
+                    })
                 }
                 Err(error) => Some((path::topic(&name), HeldBackZnode::whole(error.problems))),
             };
@@ -432,16 +436,17 @@ pub(super) async fn read_settings(
     for znodes in found.values_mut() {
         znodes.retain(|path, _| is_setting(path));
     }
-    let configs: Vec<String> = topics
+
+    let config_paths: Vec<String> = topics
         .iter()
         .filter_map(|entity| match entity {
             ProjectedEntity::Topic(name) => Some(path::topic_config(name)),
             _ => None,
         })
         .collect();
-    let there = reader.nodes(configs.clone()).await?;
-    for ((entity, path), there) in topics.into_iter().zip(configs).zip(there) {
-        found.insert(entity, there.map(|znode| (path, znode)).into_iter().collect());
+    let configs = reader.nodes(config_paths.clone()).await?;
+    for ((entity, path), config) in topics.into_iter().zip(config_paths).zip(configs) {
+        found.insert(entity, config.map(|znode| (path, znode)).into_iter().collect());
     }
     Ok(found)
 }

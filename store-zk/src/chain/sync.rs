@@ -87,7 +87,8 @@ struct PendingOps {
     bytes: usize,
 }
 
-/// The records for settings that were changed in ZooKeeper after they were copied. A change that the log can't hold gets a warning.
+/// The records for settings that were changed in ZooKeeper after they were copied. A change that the log can't
+/// hold gets a warning.
 fn diff_since_copy(
     projector: &ImageProjector<'_>,
     entity: &ProjectedEntity,
@@ -96,13 +97,15 @@ fn diff_since_copy(
     import: &ImportContext,
     warnings: &mut Vec<String>,
 ) -> Vec<VersionedRecord> {
-    let from = expected_settings(projector, entity);
-    let to = only_settings(actual);
-    // A topic that the log lacks is being deleted, or was created by a broker that did not check which controller is active.
-    if from.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
+    let in_log = expected_settings(projector, entity);
+    let in_zookeeper = only_settings(actual);
+    // A topic that the log lacks is being deleted, or was created by a broker that did not check which controller is
+    // active.
+    if in_log.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
         return Vec::new();
     }
-    let ForeignChange { records, held_back } = held_back::diff_foreign_change(&from, &to, &from, image, import);
+    let ForeignChange { records, held_back } =
+        held_back::diff_foreign_change(&in_log, &in_zookeeper, &in_log, image, import);
     let describe =
         |problem| format!("{entity} was changed after it was copied, and is reset to the log's content: {problem}");
     warnings.extend(held_back.values().flat_map(|held| &held.problems).map(describe));
@@ -130,29 +133,37 @@ impl ChainActor {
         }
         self.note_log_reaches(image, self.window.confirmed().marker.position);
         self.deletion_marks = None;
-        let mut sync = SyncProgress::default();
-        match self.retry_sync(image, base, &mut sync).await {
+
+        let mut progress = SyncProgress::default();
+        match self.retry_sync(image, base, &mut progress).await {
             Ok(()) => {
-                sync.report.unrepresentable.sort();
-                sync.report.unrepresentable.dedup();
-                if sync.report.ahead.is_empty() {
+                progress.report.unrepresentable.sort();
+                progress.report.unrepresentable.dedup();
+                if progress.report.ahead.is_empty() {
                     self.note_synced();
                 } else {
-                    self.settled_partitions.note_imported(&sync.report.ahead);
+                    self.settled_partitions.note_imported(&progress.report.ahead);
                 }
-                Ok(sync.report)
+                Ok(progress.report)
             }
             // A sync that failed half way may have changed ZooKeeper.
-            Err(error) if sync.wrote => Err(Error::unknown(error.kind(), error.to_string())),
+            Err(error) if progress.wrote => Err(Error::unknown(error.kind(), error.to_string())),
             Err(error) => Err(error),
         }
     }
 
-    async fn retry_sync(&mut self, image: &MetadataImage, base: &MetadataImage, sync: &mut SyncProgress) -> Result<()> {
+    /// Makes up to [`ATTEMPTS_MAX`] attempts, and stops the chain if none of them is completed.
+    async fn retry_sync(
+        &mut self,
+        image: &MetadataImage,
+        base: &MetadataImage,
+        progress: &mut SyncProgress,
+    ) -> Result<()> {
+        // How many attempts have lost their connection.
         let mut lost = 0;
         for _ in 0..ATTEMPTS_MAX {
             self.settled_partitions.note_claim(self.zk.epoch);
-            match self.attempt(image, base, sync).await {
+            match self.attempt(image, base, progress).await {
                 Ok(()) => return Ok(()),
                 Err(SyncFailure::Stop(error)) => return Err(error),
                 Err(SyncFailure::Retry(failure)) => {
@@ -165,6 +176,7 @@ impl ChainActor {
                 }
             }
         }
+
         let error = if lost == 0 {
             Error::not_applied(
                 ErrorKind::Unavailable,
@@ -186,13 +198,14 @@ impl ChainActor {
         Err(error)
     }
 
-    /// Compares and writes each entity once. What ZooKeeper has and the log lacks is not overwritten, but reported as ahead: the caller
-    /// appends it to the log and syncs again. Only a sync that finds nothing of that kind is marked as done.
+    /// Compares and writes each entity once. Changes that ZooKeeper has and the log lacks are not overwritten, but
+    /// returned in the report's `ahead`: the caller appends them to the log and syncs again. The sync is marked as done
+    /// only if there are no such changes.
     async fn attempt(
         &mut self,
         image: &MetadataImage,
         base: &MetadataImage,
-        sync: &mut SyncProgress,
+        progress: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         let mut context = self.context(self.brokers.get());
         let is_repair = self.is_restored() && self.options.restore.is_repair_requested.load(Ordering::Relaxed);
@@ -202,13 +215,13 @@ impl ChainActor {
         let projector = ImageProjector::new(image, &context);
         let reader = self.reader();
         let import = self.import_context(image);
-        sync.report.unrepresentable = projector.unrepresentable();
+        progress.report.unrepresentable = projector.unrepresentable();
 
         // After overruling, topics that the log lacks are taken over instead.
         if !self.options.overrules {
             self.check_deletions(&reader, image).await.map_err(|error| self.retry_or_stop(error))?;
         }
-        let (running_marker, is_copy_current) = self.mark_syncing(context.notify, sync).await?;
+        let (running_marker, is_copy_current) = self.mark_syncing(context.notify, progress).await?;
         let imports_settings = is_copy_current && context.settings == SettingsAuthority::FromTheLog;
         let inputs = AttemptInputs { image, base, projector: &projector, import: &import, imports_settings };
 
@@ -221,13 +234,13 @@ impl ChainActor {
                 let mut actual = actual.map_err(|error| self.retry_or_stop(error))?;
                 for entity in &chunk {
                     let actual = actual.remove(entity).unwrap_or_default();
-                    let planned = self.plan_entity(entity, &actual, &inputs, &mut findings, &mut sync.report);
+                    let planned = self.plan_entity(entity, &actual, &inputs, &mut findings, &mut progress.report);
                     let Some(ops) = planned.map_err(SyncFailure::Stop)? else { continue };
-                    self.write(&running_marker, &mut pending, ops, sync).await?;
+                    self.write(&running_marker, &mut pending, ops, progress).await?;
                 }
             }
         }
-        self.write_pending(&running_marker, &mut pending, sync).await?;
+        self.write_pending(&running_marker, &mut pending, progress).await?;
 
         let AttemptFindings { compared, warnings, oversized, records_to_import, disputed } = findings;
         self.oversized_entities = oversized;
@@ -237,12 +250,12 @@ impl ChainActor {
             return Err(SyncFailure::Stop(refuse_disputed(&disputed)));
         }
         if records_to_import.is_empty() {
-            self.mark_synced(image, is_repair, sync).await?;
+            self.mark_synced(image, is_repair, progress).await?;
         }
         self.flush().await?;
-        sync.report.compared = compared;
-        sync.report.warnings = warnings;
-        sync.report.ahead = records_to_import;
+        progress.report.compared = compared;
+        progress.report.warnings = warnings;
+        progress.report.ahead = records_to_import;
         Ok(())
     }
 
@@ -316,7 +329,7 @@ impl ChainActor {
     async fn mark_syncing(
         &mut self,
         notify: bool,
-        sync: &mut SyncProgress,
+        progress: &mut SyncProgress,
     ) -> std::result::Result<(MigrationMarker, bool), SyncFailure> {
         self.follow_up = ClaimFollowUp::FullSync;
         let position = self.window.confirmed().marker.position;
@@ -324,7 +337,7 @@ impl ChainActor {
             && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
         let sync_state = if is_copy_current { SyncState::Copied } else { self.owed_sync_state() };
         let running_marker = self.marker(sync_state, position, None, 0, notify);
-        self.write_multi(running_marker.clone(), Vec::new(), sync).await?;
+        self.write_multi(running_marker.clone(), Vec::new(), progress).await?;
         Ok((running_marker, is_copy_current))
     }
 
@@ -333,7 +346,7 @@ impl ChainActor {
         &mut self,
         image: &MetadataImage,
         is_repair: bool,
-        sync: &mut SyncProgress,
+        progress: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
         if let Some(chain) = done.chain.as_mut() {
@@ -347,7 +360,7 @@ impl ChainActor {
         {
             checks.push(ZkOp::check(path::PRODUCER_IDS, version));
         }
-        self.write_multi(done, checks, sync).await
+        self.write_multi(done, checks, progress).await
     }
 
     /// The partitions that the log must take over from ZooKeeper before the entity's `plan` may be carried out, and
@@ -366,6 +379,7 @@ impl ChainActor {
         if !(plan.has_newer_state || overrules && is_changed()) {
             return Ok(NewerPartitions::default());
         }
+
         let scope = if overrules {
             ImportScope::Overruling { is_restored: self.is_restored(), base, settled: &self.settled_partitions }
         } else {
@@ -395,9 +409,9 @@ impl ChainActor {
     /// Refuses a sync that would delete most of ZooKeeper, because that is more often a wrong data directory than
     /// intended.
     async fn check_deletions(&mut self, reader: &BulkReader, image: &MetadataImage) -> Result<()> {
-        let pending: BTreeSet<String> = reader.children(path::PENDING_DELETIONS).await?.into_iter().collect();
+        let being_deleted: BTreeSet<String> = reader.children(path::PENDING_DELETIONS).await?.into_iter().collect();
         let mut names = reader.children(path::TOPICS).await?;
-        names.retain(|name| !pending.contains(name));
+        names.retain(|name| !being_deleted.contains(name));
 
         let mut deletions = Vec::new();
         for chunk in names.chunks(crate::read::READS_PER_REQUEST) {
@@ -405,8 +419,8 @@ impl ChainActor {
             for (name, znode) in chunk.iter().zip(reader.nodes(paths).await?) {
                 let id =
                     znode.and_then(|znode| TopicZnode::decode(znode.content()?).ok()).and_then(|topic| topic.topic_id);
-                let kept = image.topics().id(name);
-                if kept.is_none() || id.is_some_and(|id| Some(id) != kept) {
+                let id_in_log = image.topics().id(name);
+                if id_in_log.is_none() || id.is_some_and(|id| Some(id) != id_in_log) {
                     deletions.push(name.clone());
                 }
             }
@@ -437,7 +451,7 @@ impl ChainActor {
         marker: &MigrationMarker,
         pending: &mut PendingOps,
         ops: Vec<PlannedOp>,
-        sync: &mut SyncProgress,
+        progress: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         let room = self.op_bytes_per_multi();
         let chroot = self.window.session().chroot().len();
@@ -446,7 +460,7 @@ impl ChainActor {
             self.expect_producer_ids(std::slice::from_mut(&mut op));
             let size = op.wire_size(chroot);
             if pending.ops.len() >= OPS_PER_MULTI_MAX || pending.bytes + size > room {
-                self.write_pending(marker, pending, sync).await?;
+                self.write_pending(marker, pending, progress).await?;
             }
             pending.bytes += size;
             pending.ops.push(op);
@@ -458,22 +472,22 @@ impl ChainActor {
         &mut self,
         marker: &MigrationMarker,
         pending: &mut PendingOps,
-        sync: &mut SyncProgress,
+        progress: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         let PendingOps { ops, .. } = std::mem::take(pending);
-        if ops.is_empty() { Ok(()) } else { self.write_multi(marker.clone(), ops, sync).await }
+        if ops.is_empty() { Ok(()) } else { self.write_multi(marker.clone(), ops, progress).await }
     }
 
     async fn write_multi(
         &mut self,
         marker: MigrationMarker,
         ops: Vec<ZkOp>,
-        sync: &mut SyncProgress,
+        progress: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         while !self.window.has_room() {
             self.wait_for_answer().await?;
         }
-        sync.wrote = true;
+        progress.wrote = true;
         self.window.issue(marker, ops, MultiContent { indices: Vec::new(), last: false });
         Ok(())
     }
@@ -484,6 +498,7 @@ impl ChainActor {
         Ok(())
     }
 
+    /// Waits for the answers to all multis in flight.
     async fn flush(&mut self) -> std::result::Result<(), SyncFailure> {
         while !self.window.is_empty() {
             self.wait_for_answer().await?;
@@ -559,10 +574,11 @@ pub(crate) async fn list_entities(
 /// The znodes of each of the entities in ZooKeeper.
 pub(crate) async fn read_entities(reader: &BulkReader, entities: &[ProjectedEntity]) -> Result<ZnodesByEntity> {
     let roots: Vec<String> = entities.iter().flat_map(ProjectedEntity::roots).collect();
-    let containers = entities.contains(&ProjectedEntity::Containers);
+    let reads_containers = entities.contains(&ProjectedEntity::Containers);
     // A container is read without what is below it; everything else is a subtree.
-    let found = reader.walk(roots, |_| !containers).await?;
-    let mut sorted = ZnodesByEntity::new();
+    let found = reader.walk(roots, |_| !reads_containers).await?;
+
+    let mut by_entity = ZnodesByEntity::new();
     let by_root: BTreeMap<String, &ProjectedEntity> =
         entities.iter().flat_map(|entity| entity.roots().into_iter().map(move |root| (root, entity))).collect();
     for (path, znode) in found {
@@ -578,8 +594,8 @@ pub(crate) async fn read_entities(reader: &BulkReader, entities: &[ProjectedEnti
             }
         };
         if let Some(entity) = owner {
-            sorted.entry(entity.clone()).or_default().insert(path, znode);
+            by_entity.entry(entity.clone()).or_default().insert(path, znode);
         }
     }
-    Ok(sorted)
+    Ok(by_entity)
 }

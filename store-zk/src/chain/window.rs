@@ -73,7 +73,7 @@ pub(crate) enum MultiFailure {
     Unknown(ZkError),
 }
 
-/// Multis in flight, each with a tag of the caller.
+/// The multis in flight. The caller attaches a tag of type `T` to each, and gets it back with the answer.
 pub(crate) struct MultiWindow<T> {
     session: Arc<dyn ZkSession>,
     epoch_zk_version: ZkVersion,
@@ -102,16 +102,17 @@ impl<T> MultiWindow<T> {
         self.in_flight.is_empty()
     }
 
+    /// The version that the marker will have once all multis in flight are applied.
     fn predicted_version(&self) -> ZkVersion {
         let multis = u32::try_from(self.in_flight.len()).unwrap_or(u32::MAX);
         self.confirmed.version.plus(multis.saturating_mul(VERSIONS_PER_MULTI))
     }
 
-    /// The size in bytes of a multi without any of our ops, from which the room for ops follows.
+    /// The size in bytes of a multi that has only the chain's own ops, and none of the caller's.
     pub(crate) fn frame_size(&self, marker: &MigrationMarker) -> usize {
-        let chroot = self.session.chroot().len();
-        let before: usize = self.chain_ops(marker).iter().map(|op| op.wire_size(chroot)).sum();
-        before + zk_session::MULTI_FRAME_OVERHEAD
+        let chroot_length = self.session.chroot().len();
+        let chain_op_bytes: usize = self.chain_ops(marker).iter().map(|op| op.wire_size(chroot_length)).sum();
+        chain_op_bytes + zk_session::MULTI_FRAME_OVERHEAD
     }
 
     fn chain_ops(&self, marker: &MigrationMarker) -> [ZkOp; OPS_BEFORE] {
@@ -124,12 +125,13 @@ impl<T> MultiWindow<T> {
 
     /// Issues one multi immediately.
     pub(crate) fn issue(&mut self, marker: MigrationMarker, ops: Vec<ZkOp>, tag: T) {
-        let mut all = Vec::with_capacity(OPS_BEFORE + ops.len());
-        all.extend(self.chain_ops(&marker));
-        all.extend(ops);
-        let chroot = self.session.chroot().len();
-        let bytes = zk_session::MULTI_FRAME_OVERHEAD + all.iter().map(|op| op.wire_size(chroot)).sum::<usize>();
-        let answer = self.session.multi(all);
+        let mut all_ops = Vec::with_capacity(OPS_BEFORE + ops.len());
+        all_ops.extend(self.chain_ops(&marker));
+        all_ops.extend(ops);
+        let chroot_length = self.session.chroot().len();
+        let bytes =
+            zk_session::MULTI_FRAME_OVERHEAD + all_ops.iter().map(|op| op.wire_size(chroot_length)).sum::<usize>();
+        let answer = self.session.multi(all_ops);
         self.in_flight.push_back(InFlightMulti { answer, multi: UnsettledMulti { marker, tag, bytes } });
     }
 

@@ -58,12 +58,14 @@ pub(crate) enum ChainCommand {
 /// Passes batches to the task that issues them. Commands are processed in the order of the calls.
 pub(crate) struct ChainWriter {
     commands: mpsc::UnboundedSender<ChainCommand>,
+    /// One permit for each batch that may wait for its answer.
     room: Arc<Semaphore>,
+    /// The permit that `wait_until_ready` has taken for the next batch.
     reserved: Option<OwnedSemaphorePermit>,
     shared: Option<SharedSettingsHandle>,
 }
 
-/// The settings that brokers write too.
+/// The handle through which the settings that brokers write too are read and changed.
 struct SharedSettingsHandle {
     commands: mpsc::UnboundedSender<ChainCommand>,
     noticed: Arc<Notify>,
@@ -81,7 +83,7 @@ impl ChainWriter {
     }
 }
 
-/// The actor only ends when its handle is dropped, or by a panic.
+/// The error if the actor's task is gone. That only happens when its handle is dropped, or after a panic.
 fn ended() -> Error {
     Error::unknown(ErrorKind::Unavailable, "the write chain has ended; claim ZooKeeper again")
 }

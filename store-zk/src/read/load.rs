@@ -1,5 +1,5 @@
-//! Reads all of ZooKeeper's metadata as records, for the copy. The families come in the same order as in Kafka's
-//! migration, and the records of each topic stay together.
+//! Reads all of ZooKeeper's metadata as records, for the copy. The kinds of metadata come in the same order as in
+//! Kafka's migration, and the records of each topic stay together.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -40,8 +40,10 @@ pub(crate) async fn load(
     load_children(reader, path::CLIENTS, &mut importer, sink).await?;
     load_user_clients(reader, &with_clients, &mut importer, sink).await?;
     load_children(reader, path::IPS, &mut importer, sink).await?;
+
     let single_znodes = [path::PRODUCER_IDS, path::REASSIGNMENTS].map(str::to_owned).into();
     load_nodes(reader, single_znodes, &mut importer, sink).await?;
+
     load_acl_directories(reader, path::EXTENDED_ACLS, is_prefixed_acl_directory, &mut importer).await?;
     for pattern in PatternType::ALL {
         load_acl_directories(reader, path::acl_root(pattern), is_resource_type, &mut importer).await?;
@@ -49,6 +51,7 @@ pub(crate) async fn load(
             load_children(reader, &path::acl_directory(pattern, resource), &mut importer, sink).await?;
         }
     }
+
     load_children(reader, path::TOKENS, &mut importer, sink).await?;
     importer
         .finish()
@@ -107,7 +110,7 @@ pub(crate) async fn load_named_topics(
         while states_in_flight.len() < CHUNKS_IN_FLIGHT {
             if decoded.is_empty() {
                 let Some((names, nodes)) = topics_in_flight.pop_front() else { break };
-                decoded.extend(topics_read(names, nodes.await?));
+                decoded.extend(decode_topics(names, nodes.await?));
             }
             states_in_flight.push_back(request_partition_states(reader, &mut decoded));
         }
@@ -117,29 +120,29 @@ pub(crate) async fn load_named_topics(
 }
 
 /// Pairs each name with its two `nodes`: the topic's znode and its config.
-fn topics_read(names: &[String], nodes: Vec<Option<Znode>>) -> Vec<TopicRead> {
+fn decode_topics(names: &[String], nodes: Vec<Option<Znode>>) -> Vec<TopicRead> {
     let mut nodes = nodes.into_iter();
     let topics = names.iter().map(|name| {
         let topic = nodes.next().flatten();
         let config = nodes.next().flatten();
         // The importer reports topics that can't be decoded.
-        let decoded = topic.as_ref().and_then(decode).unwrap_or_default();
+        let decoded = topic.as_ref().and_then(decode_topic).unwrap_or_default();
         let partitions = decoded.partitions.into_keys().collect();
         TopicRead { name: name.clone(), topic, topic_id: decoded.topic_id, config, partitions }
     });
     topics.collect()
 }
 
-fn decode(znode: &Znode) -> Option<TopicZnode> {
+fn decode_topic(znode: &Znode) -> Option<TopicZnode> {
     TopicZnode::decode(znode.content()?).ok()
 }
 
 /// Requests the states of the partitions of as many topics as fit into a chunk.
-fn request_partition_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> TopicChunk {
+fn request_partition_states(reader: &BulkReader, decoded: &mut VecDeque<TopicRead>) -> TopicChunk {
     let mut paths = Vec::new();
     let mut topics = Vec::new();
     while let Some(topic) =
-        read.pop_front_if(|topic| paths.is_empty() || paths.len() + topic.partitions.len() <= PARTITIONS_PER_CHUNK)
+        decoded.pop_front_if(|topic| paths.is_empty() || paths.len() + topic.partitions.len() <= PARTITIONS_PER_CHUNK)
     {
         paths.extend(topic.partitions.iter().map(|partition| path::partition_state(&topic.name, *partition)));
         topics.push(topic);
@@ -174,6 +177,7 @@ async fn import_chunk(
             .zip(found.by_ref())
             .filter_map(|(partition, state)| Some((*partition, state?)))
             .collect();
+
         let stateless = match recheck_topic(reader, &topic, &states).await? {
             TopicRecheck::Alive { new_states, stateless } => {
                 states.extend(new_states);
@@ -196,6 +200,7 @@ async fn import_chunk(
                 continue;
             }
         };
+
         let TopicRead { name, topic, config, .. } = &topic;
         let topic = topic.as_ref();
         let config = config.as_ref();
@@ -228,11 +233,12 @@ async fn recheck_topic(
     let mut new_states = BTreeMap::new();
     let mut stateless = BTreeSet::new();
     for partition in lacking_state {
-        // The partition's own znode, and then its state.
-        match (found.next().flatten(), found.next().flatten()) {
-            (_, Some(state)) => drop(new_states.insert(partition, state)),
-            (Some(_), None) => drop(stateless.insert(partition)),
-            (None, None) => {}
+        let partition_znode = found.next().flatten();
+        let state = found.next().flatten();
+        if let Some(state) = state {
+            new_states.insert(partition, state);
+        } else if partition_znode.is_some() {
+            stateless.insert(partition);
         }
     }
 
@@ -241,7 +247,7 @@ async fn recheck_topic(
     let recheck = match reread {
         None => TopicRecheck::Deleted,
         Some(_) if deletion_mark.is_some() => TopicRecheck::BeingDeleted,
-        Some(reread) if decode(&reread).is_some_and(|reread| reread.topic_id != topic.topic_id) => {
+        Some(reread) if decode_topic(&reread).is_some_and(|reread| reread.topic_id != topic.topic_id) => {
             TopicRecheck::Recreated
         }
         Some(_) => TopicRecheck::Alive { new_states, stateless },
@@ -294,11 +300,11 @@ async fn load_user_clients(
 async fn load_acl_directories(
     reader: &BulkReader,
     parent: &str,
-    known: fn(&str) -> bool,
+    is_known: fn(&str) -> bool,
     importer: &mut ZnodeImporter,
 ) -> Result<()> {
     let names = reader.children(parent).await?;
-    importer.note_acl_directories(parent, names.iter().map(String::as_str), known);
+    importer.note_acl_directories(parent, names.iter().map(String::as_str), is_known);
     Ok(())
 }
 
@@ -369,18 +375,18 @@ pub(crate) async fn count_assigned_replicas(
 /// The same as for [`count_assigned_replicas`].
 pub(crate) async fn list_assigned_topics(reader: &BulkReader, deletes_topics: bool) -> Result<Vec<AssignedTopic>> {
     let mut topics = Vec::new();
-    let take = |name: &str, topic: TopicZnode| {
+    let add_topic = |name: &str, topic: TopicZnode| {
         let replicas = topic.partitions.into_iter().map(|(partition, assignment)| (partition, assignment.replicas));
         topics.push(AssignedTopic { name: name.to_owned(), id: topic.topic_id, replicas: replicas.collect() });
     };
-    visit_assignments(reader, deletes_topics, take).await?;
+    visit_assignments(reader, deletes_topics, add_topic).await?;
     Ok(topics)
 }
 
 async fn visit_assignments(
     reader: &BulkReader,
     deletes_topics: bool,
-    mut take: impl FnMut(&str, TopicZnode),
+    mut visit: impl FnMut(&str, TopicZnode),
 ) -> Result<()> {
     let mut names = reader.children(path::TOPICS).await?;
     if deletes_topics {
@@ -393,7 +399,7 @@ async fn visit_assignments(
             let Some(znode) = znode else { continue };
             let topic = TopicZnode::decode(znode.content().unwrap_or_default())
                 .map_err(|reason| crate::error::malformed(reason.at(path)))?;
-            take(name, topic);
+            visit(name, topic);
         }
     }
     Ok(())

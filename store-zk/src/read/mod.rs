@@ -116,7 +116,7 @@ impl BulkReader {
         &self,
         paths: Vec<String>,
         request: fn(String) -> ZkRead,
-        take: fn(&ReadCounters, ReadOutcome) -> Option<T>,
+        convert: fn(&ReadCounters, ReadOutcome) -> Option<T>,
     ) -> ManyFuture<T> {
         let mut requests =
             ReadRequests { reader: self.clone(), request, unissued: paths.into_iter(), issued: VecDeque::new() };
@@ -124,16 +124,15 @@ impl BulkReader {
         let counters = Arc::clone(&self.counters);
         Box::pin(async move {
             let mut found = Vec::with_capacity(requests.unissued.len());
-            while let Some(IssuedRead { paths, answer, _room }) = requests.take_oldest() {
-                for (path, outcome) in
-                    paths.into_iter().zip(answer.await.map_err(|error| zk_error("read of many znodes", error))?)
-                {
+            while let Some(IssuedRead { paths, answer, _permit }) = requests.take_oldest() {
+                let outcomes = answer.await.map_err(|error| zk_error("read of many znodes", error))?;
+                for (path, outcome) in paths.into_iter().zip(outcomes) {
                     match outcome {
                         // Any refusal other than "no node" must not look like a missing node.
                         ReadOutcome::Failed(code) if code != ZkCode::NoNode => {
                             return Err(zk_error("read of a znode", ZkError::definite(code, path)));
                         }
-                        outcome => found.push(take(&counters, outcome)),
+                        outcome => found.push(convert(&counters, outcome)),
                     }
                 }
             }
@@ -142,7 +141,7 @@ impl BulkReader {
     }
 }
 
-/// The requests of one read, in the order of its paths.
+/// The requests that one bulk read is split into, in the order of its paths.
 struct ReadRequests {
     reader: BulkReader,
     request: fn(String) -> ZkRead,
@@ -154,16 +153,16 @@ struct IssuedRead {
     paths: Vec<String>,
     answer: ZkFuture<Vec<ReadOutcome>>,
     /// The request's permit, which is released once its answer has been handled. `None` for a request beyond the limit.
-    _room: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl ReadRequests {
     /// Issues as many requests as there is room for.
     fn issue(&mut self) {
         while self.unissued.len() > 0
-            && let Ok(room) = Arc::clone(&self.reader.request_permits).try_acquire_owned()
+            && let Ok(permit) = Arc::clone(&self.reader.request_permits).try_acquire_owned()
         {
-            self.issue_one(Some(room));
+            self.issue_one(Some(permit));
         }
     }
 
@@ -177,11 +176,11 @@ impl ReadRequests {
         self.issued.pop_front()
     }
 
-    fn issue_one(&mut self, room: Option<OwnedSemaphorePermit>) {
+    fn issue_one(&mut self, permit: Option<OwnedSemaphorePermit>) {
         let paths: Vec<String> = self.unissued.by_ref().take(READS_PER_REQUEST).collect();
         self.reader.counters.requests.fetch_add(1, Ordering::Relaxed);
         let answer = self.reader.session.multi_read(paths.iter().cloned().map(self.request).collect());
-        self.issued.push_back(IssuedRead { paths, answer, _room: room });
+        self.issued.push_back(IssuedRead { paths, answer, _permit: permit });
     }
 }
 

@@ -13,21 +13,22 @@ use super::BulkReader;
 const DEPTH_MAX: usize = 32;
 
 impl BulkReader {
-    /// Every znode at and below `roots` that `enter` doesn't exclude, by path. An excluded znode is not read, and
-    /// neither is anything below it. Roots that don't exist are left out.
+    /// Reads `roots`, and every znode below them that `should_read` accepts, by path. Nothing below a rejected znode is
+    /// read. Roots that don't exist are left out.
     pub(crate) async fn walk(
         &self,
         roots: Vec<String>,
-        enter: impl Fn(&str) -> bool,
+        should_read: impl Fn(&str) -> bool,
     ) -> Result<BTreeMap<String, Znode>> {
-        Ok(self.walk_with_stats(roots, enter).await?.into_iter().map(|(path, node)| (path, node.into())).collect())
+        let nodes = self.walk_with_stats(roots, should_read).await?;
+        Ok(nodes.into_iter().map(|(path, node)| (path, node.into())).collect())
     }
 
     /// Like [`Self::walk`], but with each node's whole stat.
     pub(crate) async fn walk_with_stats(
         &self,
         roots: Vec<String>,
-        enter: impl Fn(&str) -> bool,
+        should_read: impl Fn(&str) -> bool,
     ) -> Result<BTreeMap<String, NodeData>> {
         let mut found = BTreeMap::new();
         let mut level = roots;
@@ -44,6 +45,7 @@ impl BulkReader {
                 }
                 found.insert(path, node);
             }
+
             let children = self.children_of(parents.clone()).await?;
             level = parents
                 .iter()
@@ -52,7 +54,7 @@ impl BulkReader {
                     let parent = if parent == "/" { "" } else { parent };
                     names.into_iter().flatten().map(move |name| format!("{parent}/{name}"))
                 })
-                .filter(|path| enter(path))
+                .filter(|path| should_read(path))
                 .collect();
         }
         Ok(found)

@@ -16,7 +16,7 @@ const TOPICS_IN_FLIGHT_MAX: usize = 100;
 /// role back. If that multi fails afterwards, no harm is done, because we would not have deleted those topics anyway.
 pub(super) async fn remove_marks(session: &dyn ZkSession, plan: &RollbackPlan) -> Result<()> {
     for topics in plan.marked_for_deletion.chunks(TOPICS_IN_FLIGHT_MAX) {
-        // An automatic rollback has no other way to say it.
+        // This is logged because an automatic rollback has no other way to tell the operator.
         tracing::warn!(?topics, "the requests to delete these topics are dropped");
         let marks = topics.iter().flat_map(|topic| [path::pending_deletion(topic), path::ignored_deletion(topic)]);
         try_join_all(marks.map(|mark| remove_mark(session, plan, mark))).await?;

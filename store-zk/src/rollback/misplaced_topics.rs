@@ -50,10 +50,13 @@ impl ZkStore {
         let path = path::PREFERRED_ELECTION;
         let failed = |error| zk_error("the request that shows when the brokers' controller has started", error);
         let request = ZkOp::create(path, r#"{"version":1,"partitions":[]}"#, acl_of(path, self.options().secure));
-        match session.multi(vec![request]).await {
-            Err(error) if error.code() != Some(ZkCode::NodeExists) => return Err(failed(error)),
-            _ => {}
+        if let Err(error) = session.multi(vec![request]).await
+            && error.code() != Some(ZkCode::NodeExists)
+        {
+            return Err(failed(error));
         }
+
+        // Wait until the request is gone.
         while let (Some(_), change) = session.watch_exists(path).await.map_err(failed)? {
             change.await;
         }
@@ -72,17 +75,20 @@ impl ZkStore {
         let session = self.ensure_session().await?;
         let reader = self.open_reader().await?;
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before reading new topics", error))?;
-        // The epoch comes first, so that the multi fails if another controller has been elected since.
+
+        // Read the epoch first, so that the multi fails if another controller is elected during the other reads.
         let observed = observe(&session).await?;
         let brokers = Vec::from_iter(read_registrations(&reader).await?.into_keys());
+
+        // The voters' ids, except for those that a real broker has too.
         let mut controllers = self.options().quorum.voters();
         controllers.retain(|id| !brokers.contains(id));
         let mut topics = read_new_topics(&reader, image, &controllers).await?;
-        let served_by = find_serving_replicas(&topics, &controllers);
-        controllers.retain(|id| !served_by.contains(id));
+        let real_brokers = find_serving_replicas(&topics, &controllers);
+        controllers.retain(|id| !real_brokers.contains(id));
         topics.retain(|topic| has_replica_on(&topic.znode, &controllers));
 
-        let is_broker_controller = observed
+        let controller_is_broker = observed
             .controller
             .is_some_and(|controller| controller.kraft_epoch.is_none() && brokers.contains(&controller.id));
         let repair = plan_repair(
@@ -92,16 +98,19 @@ impl ZkStore {
             self.options().secure,
         );
         if let Some(epoch) = observed.controller_epoch
-            && is_broker_controller
+            && controller_is_broker
             && !repair.is_empty()
         {
             let mut ops = vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)];
             ops.extend(require_unregistered(&controllers, self.options().secure));
             ops.extend(repair);
-            match session.multi(ops).await.map_err(|error| zk_error("the multi that repairs new topics", error)) {
-                Err(error) if error.kind() != ErrorKind::Conflict => return Err(error),
-                // After a conflict something has changed, or the controller has not finished an earlier reassignment.
-                _ => {}
+            let result = session.multi(ops).await.map_err(|error| zk_error("the multi that repairs new topics", error));
+            // A conflict is left to the next call: a znode has changed, or the controller has not finished an earlier
+            // reassignment.
+            if let Err(error) = result
+                && error.kind() != ErrorKind::Conflict
+            {
+                return Err(error);
             }
         }
         Ok(topics.into_iter().map(|topic| topic.name).collect())
@@ -130,7 +139,8 @@ async fn read_new_topics(
     let mut topics = Vec::new();
     for names in names.chunks(READS_PER_REQUEST) {
         let nodes = reader.nodes_with_stats(names.iter().map(|name| path::topic(name)).collect()).await?;
-        for (name, node) in names.iter().zip(nodes).filter_map(|(name, node)| Some((name, node?))) {
+        for (name, node) in names.iter().zip(nodes) {
+            let Some(node) = node else { continue };
             let znode = TopicZnode::decode(&node.data).map_err(|error| malformed(error.at(path::topic(name))))?;
             if has_replica_on(&znode, ids) {
                 let isrs = read_isrs(reader, name, &znode).await?;
@@ -145,8 +155,8 @@ async fn read_isrs(reader: &BulkReader, name: &str, topic: &TopicZnode) -> Resul
     let path_of = |partition: &PartitionId| path::partition_state(name, *partition);
     let nodes = reader.nodes_with_stats(topic.partitions.keys().map(path_of).collect()).await?;
     let mut isrs = BTreeMap::new();
-    for (partition, node) in topic.partitions.keys().zip(nodes).filter_map(|(partition, node)| Some((partition, node?)))
-    {
+    for (partition, node) in topic.partitions.keys().zip(nodes) {
+        let Some(node) = node else { continue };
         let state = PartitionState::decode(&node.data).map_err(|error| malformed(error.at(path_of(partition))))?;
         isrs.insert(*partition, state.isr);
     }
@@ -160,8 +170,8 @@ fn find_serving_replicas(topics: &[MisplacedTopic], controllers: &BTreeSet<NodeI
     let mut serving = BTreeSet::new();
     for MisplacedTopic { znode, isrs, .. } in topics {
         serving.extend(isrs.values().flatten());
-        let has_state = znode.partitions.iter().filter(|(partition, _)| isrs.contains_key(partition));
-        let replicas = has_state.map(|(_, assignment)| &assignment.replicas);
+        let with_state = znode.partitions.iter().filter(|(partition, _)| isrs.contains_key(partition));
+        let replicas = with_state.map(|(_, assignment)| &assignment.replicas);
         serving.extend(replicas.filter(|ids| ids.iter().all(|id| controllers.contains(id))).flatten());
     }
     serving

@@ -57,6 +57,7 @@ async fn read_behind_barrier(session: &Arc<dyn ZkSession>) -> Result<ObservedZno
                 Err(error) => return Err(zk_error("barrier before the rollback", error)),
             }
         }
+
         let mut raw = read_claim_znodes(session).await?;
         if raw.get(path::CONTROLLER).is_some_and(|controller| controller.stat.num_children > 0) {
             match session.get_data(path::CONTROLLER_GUARD).await {
@@ -123,8 +124,9 @@ impl ObservedZnodes {
     }
 }
 
-/// The multi of a plan. The epoch comes first, so that a conflict with a newer controller is reported as such.
-fn ops(plan: &RollbackPlan) -> Vec<ZkOp> {
+/// The multi of a plan. The op on `/controller_epoch` comes first, so that a conflict with a newer controller is
+/// reported as such.
+fn rollback_ops(plan: &RollbackPlan) -> Vec<ZkOp> {
     let mut ops = Vec::new();
     if let Some(raise) = &plan.raise {
         ops.push(ZkOp::set_data(path::CONTROLLER_EPOCH, encode_epoch(raise.raised), raise.zk_version));
@@ -155,7 +157,7 @@ impl ZkStore {
 
 #[async_trait]
 impl ControllerRole for ZkStore {
-    async fn plan_rollback(&self, own: &OwnLogState, image: &MetadataImage) -> Result<RollbackPlan> {
+    async fn plan_rollback(&self, log_state: &OwnLogState, image: &MetadataImage) -> Result<RollbackPlan> {
         let session = self.ensure_session().await?;
         // Read the partition states first. While we hold the role only we write them, so the plan still describes what
         // will be stored.
@@ -168,7 +170,7 @@ impl ControllerRole for ZkStore {
         let quorum = self.options().quorum.identity();
         let voters = self.options().quorum.voters();
         let facts = found.observed.to_facts();
-        let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
+        let decision = decide_rollback(&facts, partitions.epoch_max, log_state, &quorum, &voters)?;
         if decision.start_state == RollbackStartState::Migrating && found.observed.is_marked_restored() {
             let message = "after a rollback ZooKeeper's old settings would apply for good";
             return Err(Error::not_applied(ErrorKind::Invalid, message).with_source(RestoredZooKeeper));
@@ -200,16 +202,14 @@ impl ControllerRole for ZkStore {
         }
         let session = self.ensure_session().await?;
         remove_marks(&*session, plan).await?;
+
         // The controllers' entries in `/brokers/ids` are deleted in the same multi as the role, because until then
         // brokers of 2.8 need them for a controlled shutdown. If an entry disappears with its session meanwhile, the
         // multi fails with an ordinary conflict.
         let entries = list_registered_controllers(&self.open_reader().await?).await?;
-        let ops = ops(plan).into_iter().chain(entries.into_iter().map(|id| ZkOp::delete(path::broker(id), None)));
-        session
-            .multi(ops.collect())
-            .await
-            .map(drop)
-            .map_err(|error| zk_error("the multi that gives the role back", error))
+        let mut ops = rollback_ops(plan);
+        ops.extend(entries.into_iter().map(|id| ZkOp::delete(path::broker(id), None)));
+        session.multi(ops).await.map(drop).map_err(|error| zk_error("the multi that gives the role back", error))
     }
 
     async fn read_active_controller(&self) -> Result<ActiveZkController> {
@@ -270,8 +270,8 @@ mod tests {
         };
         let deletions = [ZkOp::delete("/migration", ZkVersion(33)), ZkOp::delete("/controller", ZkVersion(0))].to_vec();
         let set = ZkOp::set_data("/controller_epoch", "8", ZkVersion(9));
-        assert_eq!(ops(&plan), [vec![set], deletions.clone()].concat());
+        assert_eq!(rollback_ops(&plan), [vec![set], deletions.clone()].concat());
         let plan = RollbackPlan { raise: None, ..plan };
-        assert_eq!(ops(&plan), [vec![ZkOp::check("/controller_epoch", ZkVersion(9))], deletions].concat());
+        assert_eq!(rollback_ops(&plan), [vec![ZkOp::check("/controller_epoch", ZkVersion(9))], deletions].concat());
     }
 }

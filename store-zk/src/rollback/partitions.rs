@@ -16,7 +16,7 @@ use crate::read::{BulkReader, READS_PER_REQUEST};
 /// How many topics have their partitions listed together.
 const TOPICS_PER_CHUNK: usize = 100;
 
-/// How many partitions are named; all of them are counted.
+/// How many partitions with a mismatched version are listed by name; all of them are counted.
 const NAMED_MAX: usize = 20;
 
 /// Reads every partition state in ZooKeeper, including those of topics that are being deleted, because the next
@@ -65,10 +65,10 @@ fn add_partition_to_survey(
     isrs.add(&state.isr, znode.stat.mzxid);
 
     let topics = image.topics();
-    let Some(known) = topics.id(topic).and_then(|id| topics.partition(id, partition)) else { return Ok(()) };
+    let Some(in_log) = topics.id(topic).and_then(|id| topics.partition(id, partition)) else { return Ok(()) };
     let version = znode.stat.version.0;
-    let epoch = known.partition_epoch.0;
-    let brokers = known.replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let epoch = in_log.partition_epoch.0;
+    let brokers = in_log.replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
 
     let warning = match version.cmp(&epoch) {
         std::cmp::Ordering::Equal => return Ok(()),

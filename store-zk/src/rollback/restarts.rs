@@ -18,14 +18,14 @@ use crate::read::BulkReader;
 pub(super) struct SharedIsrs(BTreeMap<NodeId, i64>);
 
 impl SharedIsrs {
-    /// Adds an ISR. `written` is the zxid of the last write of its partition state.
-    pub(super) fn add(&mut self, isr: &[NodeId], written: i64) {
+    /// Adds an ISR. `mzxid` is the zxid of the last write of its partition state.
+    pub(super) fn add(&mut self, isr: &[NodeId], mzxid: i64) {
         if isr.len() <= 1 {
             return;
         }
         for id in isr {
-            let oldest = self.0.entry(*id).or_insert(written);
-            *oldest = written.min(*oldest);
+            let oldest = self.0.entry(*id).or_insert(mzxid);
+            *oldest = mzxid.min(*oldest);
         }
     }
 
@@ -36,7 +36,7 @@ impl SharedIsrs {
         let restart = |(&id, &czxid)| BrokerRestart {
             id,
             czxid,
-            shares_older_isr: self.0.get(&id).is_some_and(|written| *written < czxid),
+            shares_older_isr: self.0.get(&id).is_some_and(|isr_zxid| *isr_zxid < czxid),
         };
         since_claim.map(restart).collect()
     }
@@ -50,7 +50,7 @@ async fn read_entries(reader: &BulkReader) -> Result<impl Iterator<Item = (NodeI
     Ok(ids.into_iter().zip(znodes).filter_map(|(id, znode)| Some((id, znode?))))
 }
 
-/// The brokers in `/brokers/ids`, each with the transaction in which it registered.
+/// The brokers in `/brokers/ids`, each with the zxid of its registration.
 pub(super) async fn read_registrations(reader: &BulkReader) -> Result<BTreeMap<NodeId, i64>> {
     let brokers = read_entries(reader).await?.filter(|(_, znode)| !is_controller(&znode.data));
     Ok(brokers.map(|(id, znode)| (id, znode.stat.czxid)).collect())

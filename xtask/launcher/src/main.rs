@@ -13,38 +13,38 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// The verbs of package `xtask`.
-const TOOLS: [&str; 8] = ["ci", "codegen", "dist", "explore", "fix", "fuzz", "prove", "test"];
+const XTASK_VERBS: [&str; 8] = ["ci", "codegen", "dist", "explore", "fix", "fuzz", "prove", "test"];
 
 /// The verbs that have a package of the same name.
 const SEPARATE_VERBS: [&str; 5] = ["chaos", "demo", "fetch", "fleet", "sim"];
 
 /// Verbs that run long enough to justify an optimized build.
-const COMPUTING: [&str; 2] = ["chaos", "sim"];
+const OPTIMIZED_VERBS: [&str; 2] = ["chaos", "sim"];
 
 /// Flags that only print text, for which any build will do.
-const ASKING: [&str; 4] = ["--help", "-h", "--list", "--list-mutants"];
+const HELP_FLAGS: [&str; 4] = ["--help", "-h", "--list", "--list-mutants"];
 
 /// The verb: the first argument that is not a flag, because only switches can precede it.
-fn verb(arguments: &[OsString]) -> Option<&OsStr> {
+fn find_verb(arguments: &[OsString]) -> Option<&OsStr> {
     let is_flag = |argument: &OsStr| argument.as_encoded_bytes().starts_with(b"-");
     arguments.iter().map(OsString::as_os_str).find(|argument| !is_flag(argument))
 }
 
 /// The package with the verb. Its program has the same name.
 fn choose_package(arguments: &[OsString]) -> &'static str {
-    let verb = verb(arguments).unwrap_or_default();
-    // That demo needs real brokers.
+    let verb = find_verb(arguments).unwrap_or_default();
+    // `demo --to-kafka` needs real brokers, so it has a package of its own.
     let is_tour = arguments.iter().any(|argument| argument == "--to-kafka");
     match SEPARATE_VERBS.into_iter().find(|name| verb == *name) {
         Some("demo") if is_tour => "tour",
         Some(package) => package,
-        None if TOOLS.iter().any(|name| verb == *name) => "xtask",
+        None if XTASK_VERBS.iter().any(|name| verb == *name) => "xtask",
         None => "testbench",
     }
 }
 
-fn asks(argument: &OsString) -> bool {
-    ASKING.iter().any(|flag| argument == flag)
+fn is_help_flag(argument: &OsString) -> bool {
+    HELP_FLAGS.iter().any(|flag| argument == flag)
 }
 
 /// How the program is built.
@@ -61,9 +61,12 @@ enum BuildProfile {
 impl BuildProfile {
     /// The profile for the verb in these arguments.
     fn of(arguments: &[OsString]) -> Self {
-        match verb(arguments).filter(|_| !arguments.iter().any(asks)) {
+        if arguments.iter().any(is_help_flag) {
+            return Self::Dev;
+        }
+        match find_verb(arguments) {
             Some(verb) if verb == "fleet" => Self::Release,
-            Some(verb) if COMPUTING.iter().any(|name| verb == *name) => Self::Optimized,
+            Some(verb) if OPTIMIZED_VERBS.iter().any(|name| verb == *name) => Self::Optimized,
             _ => Self::Dev,
         }
     }
@@ -86,7 +89,7 @@ impl BuildProfile {
     }
 
     /// How long a first build takes.
-    fn first_build(self) -> &'static str {
+    fn describe_first_build(self) -> &'static str {
         match self {
             Self::Dev => "building the command line first: two to five minutes on two cores, later calls are quick",
             Self::Optimized | Self::Release => {
@@ -119,21 +122,22 @@ fn fail(what: &str, error: &io::Error) -> ExitCode {
 
 /// Builds the program with visible progress. Returns its path, or nothing if it can't be built.
 fn build(package: &str, profile: BuildProfile) -> io::Result<Option<PathBuf>> {
-    let program = program(&env::current_exe()?, package, profile);
-    // The tools are built in almost no time.
+    let program = locate_program(&env::current_exe()?, package, profile);
+    // `xtask` builds so quickly that it needs no announcement.
     if !program.exists() && package != "xtask" {
-        eprintln!("cargo xtask: {}", profile.first_build());
+        eprintln!("cargo xtask: {}", profile.describe_first_build());
     }
+
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = prepare_command(Path::new(&cargo), &program);
     cargo.args(["build", "--profile", profile.name(), "--package", package]);
-    Ok(cargo.status()?.success().then_some(program))
+    if cargo.status()?.success() { Ok(Some(program)) } else { Ok(None) }
 }
 
 /// A call of cargo, or of the `built` program. Both get the same environment, because verbs such as `test` call cargo too.
 fn prepare_command(program: &Path, built: &Path) -> Command {
-    let mut command = without_own_package(program);
-    if env::var_os("CARGO_INCREMENTAL").is_none() && !built.parent().is_some_and(compiled_incrementally) {
+    let mut command = command_without_package_variables(program);
+    if env::var_os("CARGO_INCREMENTAL").is_none() && !built.parent().is_some_and(has_incremental_data) {
         command.env("CARGO_INCREMENTAL", "0");
     }
     command
@@ -143,36 +147,36 @@ fn prepare_command(program: &Path, built: &Path) -> Command {
 /// over ten percent slower, and a build after an edit four times as fast, so it only pays off for developers: those who
 /// have already run cargo directly. It can't be disabled for the first build only, because cargo rebuilds everything
 /// when the setting changes.
-fn compiled_incrementally(folder: &Path) -> bool {
-    let Ok(kept) = folder.join("incremental").read_dir() else { return false };
+fn has_incremental_data(folder: &Path) -> bool {
+    let Ok(entries) = folder.join("incremental").read_dir() else { return false };
     // Cargo's alias always builds this program itself incrementally.
-    kept.flatten().any(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"xtask_launcher-"))
+    entries.flatten().any(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"xtask_launcher-"))
 }
 
 /// The path of the program. This launcher is in `TARGET/debug`, wherever cargo's `TARGET` is.
-fn program(own: &Path, package: &str, profile: BuildProfile) -> PathBuf {
-    let target = own.parent().and_then(Path::parent).unwrap_or_else(|| Path::new("target"));
+fn locate_program(launcher: &Path, package: &str, profile: BuildProfile) -> PathBuf {
+    let target = launcher.parent().and_then(Path::parent).unwrap_or_else(|| Path::new("target"));
     target.join(profile.folder()).join(package)
 }
 
 /// Variables with which cargo describes the launcher's own package. Some build scripts read them, so passing them on
 /// would make cargo rebuild their crates.
-const OWN_PACKAGE: [&str; 6] =
+const PACKAGE_VARIABLES: [&str; 6] =
     ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_NAME", "CARGO_CRATE_NAME", "CARGO_PRIMARY_PACKAGE", "OUT_DIR"];
 
 /// A command with the environment that a shell would provide.
-fn without_own_package(program: &Path) -> Command {
+fn command_without_package_variables(program: &Path) -> Command {
     let mut command = Command::new(program);
     for (name, _) in env::vars_os() {
-        if is_own_package(&name) {
+        if is_package_variable(&name) {
             command.env_remove(name);
         }
     }
     command
 }
 
-fn is_own_package(name: &OsStr) -> bool {
-    name.to_str().is_some_and(|name| OWN_PACKAGE.iter().any(|own| name.starts_with(own)))
+fn is_package_variable(name: &OsStr) -> bool {
+    name.to_str().is_some_and(|name| PACKAGE_VARIABLES.iter().any(|prefix| name.starts_with(prefix)))
 }
 
 #[cfg(test)]
@@ -200,9 +204,12 @@ mod tests {
 
     #[test]
     fn the_command_line_lies_beside_this_program() {
-        let own = Path::new("/elsewhere/debug/xtask-launcher");
-        assert_eq!(program(own, "xtask", BuildProfile::Dev), Path::new("/elsewhere/debug/xtask"));
-        assert_eq!(program(own, "testbench", BuildProfile::Optimized), Path::new("/elsewhere/optimized/testbench"));
+        let launcher = Path::new("/elsewhere/debug/xtask-launcher");
+        assert_eq!(locate_program(launcher, "xtask", BuildProfile::Dev), Path::new("/elsewhere/debug/xtask"));
+        assert_eq!(
+            locate_program(launcher, "testbench", BuildProfile::Optimized),
+            Path::new("/elsewhere/optimized/testbench")
+        );
     }
 
     #[test]
@@ -227,23 +234,23 @@ mod tests {
     #[test]
     fn incremental_compilation_is_for_those_who_have_used_cargo_by_itself() {
         let folder = env::temp_dir().join(format!("xtask-launcher-{}", std::process::id()));
-        assert!(!compiled_incrementally(&folder), "a fresh clone");
+        assert!(!has_incremental_data(&folder), "a fresh clone");
         std::fs::create_dir_all(folder.join("incremental/xtask_launcher-1a2b")).unwrap();
-        assert!(!compiled_incrementally(&folder), "cargo's alias has built this program");
+        assert!(!has_incremental_data(&folder), "cargo's alias has built this program");
         std::fs::create_dir(folder.join("incremental/metadata_core-3c4d")).unwrap();
-        assert!(compiled_incrementally(&folder));
+        assert!(has_incremental_data(&folder));
         std::fs::remove_dir_all(&folder).unwrap();
     }
 
     #[test]
     fn the_command_line_does_not_learn_of_this_package() {
         for name in ["CARGO_PKG_NAME", "CARGO_PKG_VERSION", "CARGO_MANIFEST_DIR", "CARGO_MANIFEST_PATH", "OUT_DIR"] {
-            assert!(is_own_package(OsStr::new(name)), "{name}");
+            assert!(is_package_variable(OsStr::new(name)), "{name}");
         }
         for name in ["CARGO_HOME", "CARGO_TARGET_DIR", "CARGO", "CARGO_INCREMENTAL", "PATH"] {
-            assert!(!is_own_package(OsStr::new(name)), "{name}");
+            assert!(!is_package_variable(OsStr::new(name)), "{name}");
         }
-        let removed = without_own_package(Path::new("cargo"));
+        let removed = command_without_package_variables(Path::new("cargo"));
         assert!(removed.get_envs().any(|(name, value)| name == "CARGO_MANIFEST_DIR" && value.is_none()));
     }
 }

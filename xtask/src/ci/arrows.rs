@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use crate::cargo::PACKAGE_PREFIX;
 
-/// The crates of the test bench, each with the others of them that it may use, beside all of [`ARROWS`].
+/// The crates of the test bench, each with the other such crates that it may use. They may also use every crate in
+/// [`ARROWS`].
 const TEST_BENCH: [(&str, &str); 15] = [
     ("trials", ""),
     ("random-changes", ""),
@@ -117,7 +118,7 @@ const NOT_BELOW: [(&str, &[&str]); 6] = [
 ];
 
 /// The same for crates whose tests may use those packages.
-const NOT_BUILT_FOR: [(&str, &[&str]); 1] = [("deployment", &["controller", "terminal"])];
+const NOT_BELOW_OUTSIDE_TESTS: [(&str, &[&str]); 1] = [("deployment", &["controller", "terminal"])];
 
 /// The program, at the top of every chain of the product.
 const PROGRAM: &str = "zk2kraft";
@@ -140,23 +141,39 @@ struct DependencyGraph {
     manifests: BTreeMap<String, PathBuf>,
     /// Our own packages.
     ours: BTreeSet<String>,
-    /// The dependencies of each package, and whether they are only for development.
-    edges: BTreeMap<String, Vec<(String, bool)>>,
+    /// The direct dependencies, by package id.
+    edges: BTreeMap<String, Vec<DependencyEdge>>,
+}
+
+/// A direct dependency of a package.
+#[derive(Debug)]
+struct DependencyEdge {
+    /// The id of the package that is used.
+    id: String,
+    /// Whether it is only a development dependency.
+    is_dev: bool,
+}
+
+/// Which of a crate's direct dependencies a rule applies to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DependencyScope {
+    WithTests,
+    WithoutTests,
 }
 
 /// All forbidden dependencies; empty if there are none.
 ///
 /// # Errors
 /// What is missing in the metadata.
-pub(crate) fn wrong_arrows(metadata: &Value) -> anyhow::Result<Vec<String>> {
+pub(crate) fn find_wrong_arrows(metadata: &Value) -> anyhow::Result<Vec<String>> {
     let graph =
         DependencyGraph::read(metadata).ok_or_else(|| anyhow!("the output of cargo metadata is not understood"))?;
-    let mut wrong = graph.between_our_crates();
+    let mut wrong = graph.find_unlisted_dependencies();
     for (name, forbidden) in NOT_BELOW {
-        wrong.extend(graph.find_below(name, forbidden, true));
+        wrong.extend(graph.find_below(name, forbidden, DependencyScope::WithTests));
     }
-    for (name, forbidden) in NOT_BUILT_FOR {
-        wrong.extend(graph.find_below(name, forbidden, false));
+    for (name, forbidden) in NOT_BELOW_OUTSIDE_TESTS {
+        wrong.extend(graph.find_below(name, forbidden, DependencyScope::WithoutTests));
     }
     wrong.extend(graph.find_uses_of_operator_side());
     wrong.extend(graph.find_overlong_chain());
@@ -168,19 +185,23 @@ impl DependencyGraph {
         let mut graph = Self::default();
         for package in metadata["packages"].as_array()? {
             let name = package["name"].as_str()?;
-            graph.names.insert(text(&package["id"])?, name.strip_prefix(PACKAGE_PREFIX).unwrap_or(name).to_owned());
-            graph.manifests.insert(text(&package["id"])?, package["manifest_path"].as_str()?.into());
+            graph
+                .names
+                .insert(read_string(&package["id"])?, name.strip_prefix(PACKAGE_PREFIX).unwrap_or(name).to_owned());
+            graph.manifests.insert(read_string(&package["id"])?, package["manifest_path"].as_str()?.into());
         }
         for id in metadata["workspace_members"].as_array()? {
-            graph.ours.insert(text(id)?);
+            graph.ours.insert(read_string(id)?);
         }
+
         for node in metadata["resolve"]["nodes"].as_array()? {
             let mut edges = Vec::new();
             for edge in node["deps"].as_array()? {
                 let kinds = edge["dep_kinds"].as_array()?;
-                edges.push((text(&edge["pkg"])?, kinds.iter().all(|kind| kind["kind"] == "dev")));
+                let is_dev = kinds.iter().all(|kind| kind["kind"] == "dev");
+                edges.push(DependencyEdge { id: read_string(&edge["pkg"])?, is_dev });
             }
-            graph.edges.insert(text(&node["id"])?, edges);
+            graph.edges.insert(read_string(&node["id"])?, edges);
         }
         Some(graph)
     }
@@ -189,11 +210,11 @@ impl DependencyGraph {
         self.names.get(id).map_or(id, String::as_str)
     }
 
-    fn edges(&self, id: &str) -> &[(String, bool)] {
+    fn edges(&self, id: &str) -> &[DependencyEdge] {
         self.edges.get(id).map_or(&[], Vec::as_slice)
     }
 
-    fn between_our_crates(&self) -> Vec<String> {
+    fn find_unlisted_dependencies(&self) -> Vec<String> {
         let is_test_bench = |name: &str| TEST_BENCH.iter().any(|(known, _)| *known == name);
         let mut wrong = Vec::new();
         for user in &self.ours {
@@ -202,11 +223,16 @@ impl DependencyGraph {
                 wrong.push(format!("{name} has no row in xtask/src/ci/arrows.rs"));
                 continue;
             };
-            let used = self.edges(user).iter().map(|(id, _)| id).filter(|id| *id != user && self.ours.contains(*id));
-            let is_allowed =
-                |used: &&str| allowed.split(' ').any(|it| it == *used) || is_test_bench(name) && !is_test_bench(used);
-            for used in used.map(|id| self.name(id)).filter(|used| !is_allowed(used)) {
-                wrong.push(format!("{name} must not use {used}"));
+            for edge in self.edges(user) {
+                if edge.id == *user || !self.ours.contains(&edge.id) {
+                    continue;
+                }
+                let used = self.name(&edge.id);
+                let is_listed = allowed.split(' ').any(|listed| listed == used);
+                let is_test_bench_using_product = is_test_bench(name) && !is_test_bench(used);
+                if !is_listed && !is_test_bench_using_product {
+                    wrong.push(format!("{name} must not use {used}"));
+                }
             }
         }
         wrong
@@ -217,27 +243,30 @@ impl DependencyGraph {
     }
 
     /// The dependencies of a package, without those for development.
-    fn list_built(&self, id: &str) -> impl Iterator<Item = &str> {
-        self.edges(id).iter().filter(|(_, dev)| !dev).map(|(id, _)| id.as_str())
+    fn list_normal_dependencies(&self, id: &str) -> impl Iterator<Item = &str> {
+        self.edges(id).iter().filter(|edge| !edge.is_dev).map(|edge| edge.id.as_str())
     }
 
-    fn find_below(&self, name: &str, forbidden: &[&str], with_tests: bool) -> Vec<String> {
+    /// A message for each `forbidden` package on which the crate `name` depends, directly or indirectly.
+    fn find_below(&self, name: &str, forbidden: &[&str], scope: DependencyScope) -> Vec<String> {
         let Some(top) = self.find_crate(name) else {
             return vec![format!("there is no crate {name}")];
         };
+
         // Development dependencies only matter for the crate itself, because cargo does not build those of its
         // dependencies.
-        let direct = self.edges(top).iter().filter(|(_, dev)| with_tests || !dev);
-        let mut next: Vec<&str> = direct.map(|(id, _)| id.as_str()).collect();
+        let direct = self.edges(top).iter().filter(|edge| scope == DependencyScope::WithTests || !edge.is_dev);
+        let mut next: Vec<&str> = direct.map(|edge| edge.id.as_str()).collect();
         let mut seen: BTreeSet<&str> = BTreeSet::new();
         while let Some(id) = next.pop() {
             if seen.insert(id) {
-                next.extend(self.list_built(id));
+                next.extend(self.list_normal_dependencies(id));
             }
         }
+
         let names: BTreeSet<&str> = seen.into_iter().map(|id| self.name(id)).collect();
-        let found = forbidden.iter().filter(|it| names.contains(**it));
-        found.map(|it| format!("{it} must not be below {name}")).collect()
+        let found = forbidden.iter().filter(|package| names.contains(**package));
+        found.map(|package| format!("{package} must not be below {name}")).collect()
     }
 
     /// Whether the package's own folder is directly in `folder`.
@@ -252,7 +281,7 @@ impl DependencyGraph {
             let Some(folder) = FOLDERS_BELOW_OPERATOR.into_iter().find(|folder| self.is_in(user, folder)) else {
                 continue;
             };
-            for (used, _) in self.edges(user) {
+            for DependencyEdge { id: used, .. } in self.edges(user) {
                 if self.is_in(used, OPERATOR_FOLDER) {
                     wrong.push(format!(
                         "{} is in {folder}, so it must not use {} in {OPERATOR_FOLDER}",
@@ -270,8 +299,10 @@ impl DependencyGraph {
             return Some(format!("there is no crate {PROGRAM}"));
         };
         let chain = self.find_longest_chain(program, &mut BTreeMap::new());
-        let is_too_long = chain.len() > CHAIN_CRATES_MAX;
-        is_too_long.then(|| format!("a chain has more than {CHAIN_CRATES_MAX} crates: {}", chain.join(" > ")))
+        if chain.len() <= CHAIN_CRATES_MAX {
+            return None;
+        }
+        Some(format!("a chain has more than {CHAIN_CRATES_MAX} crates: {}", chain.join(" > ")))
     }
 
     /// The names in the longest chain of our crates that begins at `id`. Cargo allows no cycle outside of tests.
@@ -280,7 +311,7 @@ impl DependencyGraph {
             return chain.clone();
         }
         let mut longest = Vec::new();
-        for used in self.list_built(id).filter(|used| self.ours.contains(*used)) {
+        for used in self.list_normal_dependencies(id).filter(|used| self.ours.contains(*used)) {
             let chain = self.find_longest_chain(used, known);
             if chain.len() > longest.len() {
                 longest = chain;
@@ -292,7 +323,7 @@ impl DependencyGraph {
     }
 }
 
-fn text(value: &Value) -> Option<String> {
+fn read_string(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
@@ -331,7 +362,7 @@ mod tests {
     }
 
     fn wrong(edges: &[(&str, &str, Option<&str>)]) -> Vec<String> {
-        wrong_arrows(&metadata(edges, &[])).unwrap()
+        find_wrong_arrows(&metadata(edges, &[])).unwrap()
     }
 
     #[test]
@@ -361,7 +392,7 @@ mod tests {
         assert_eq!(wrong(&[("migration", "controller", None)]), ["migration must not use controller"]);
         assert_eq!(wrong(&[("testbed", "cluster", None)]), ["testbed must not use cluster"]);
         assert_eq!(wrong(&[("zk2kraft", "testbed", None)]), ["zk2kraft must not use testbed"]);
-        let stranger = wrong_arrows(&metadata(&[], &["tools"])).unwrap();
+        let stranger = find_wrong_arrows(&metadata(&[], &["tools"])).unwrap();
         assert_eq!(stranger, ["tools has no row in xtask/src/ci/arrows.rs"]);
     }
 
@@ -406,6 +437,6 @@ mod tests {
 
     #[test]
     fn what_is_no_metadata_is_refused() {
-        assert!(wrong_arrows(&json!({"packages": []})).is_err());
+        assert!(find_wrong_arrows(&json!({"packages": []})).is_err());
     }
 }

@@ -27,7 +27,7 @@ async fn evaluate(
 ) -> StageResult {
     match capture_output(command).await {
         Ok(output) if passes(&output) => StageResult::Passed(String::new()),
-        Ok(output) => failed(name, &output),
+        Ok(output) => describe_failure(name, &output),
         Err(error) => StageResult::Failed(vec![format!("{name} can't be run: {error}")]),
     }
 }
@@ -53,15 +53,15 @@ pub(super) async fn capture_output(command: std::process::Command) -> std::io::R
 }
 
 /// The result of a stage if its command failed.
-fn failed(name: &str, output: &CapturedOutput) -> StageResult {
+fn describe_failure(name: &str, output: &CapturedOutput) -> StageResult {
     let mut lines = vec![format!("{name} failed")];
-    let said: Vec<&str> = output.stdout.lines().chain(output.stderr.lines()).collect();
-    let left_out = said.len().saturating_sub(LINES_MAX);
+    let printed: Vec<&str> = output.stdout.lines().chain(output.stderr.lines()).collect();
+    let left_out = printed.len().saturating_sub(LINES_MAX);
     if left_out > 0 {
         lines.push(format!("({left_out} lines left out)"));
     }
     let root = format!("{}/", repository_root().display());
-    lines.extend(said.into_iter().skip(left_out).map(|line| without_hosts(&line.replace(&root, ""))));
+    lines.extend(printed.into_iter().skip(left_out).map(|line| without_hosts(&line.replace(&root, ""))));
     StageResult::Failed(lines)
 }
 

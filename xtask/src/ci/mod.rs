@@ -35,34 +35,36 @@ struct StageRow {
 /// # Errors
 /// The tests can't be built, but a stage needs them.
 pub(crate) async fn run(stages: &[CiStage], only_essential: bool) -> anyhow::Result<TaskOutcome> {
-    let start = InitialState::prepare(stages).await?;
-    let began = Instant::now();
+    let initial_state = InitialState::prepare(stages).await?;
+    let run_started = Instant::now();
+
     let run_one = async |stage: CiStage| {
         let started = Instant::now();
         if only_essential && !stage.is_essential() {
             let reason = format!("CI has no time for it: type `cargo xtask ci {}`", stage.name());
             return row(stage, StageResult::NotRun(reason), started);
         }
-        note(format_args!("== {}: {}", stage.name(), stage.what()));
-        row(stage, run_stage(stage, &start).await, started)
+        note(format_args!("== {}: {}", stage.name(), stage.describe()));
+        row(stage, run_stage(stage, &initial_state).await, started)
     };
-    let run = |lane: StageLane, at_once| {
+    let run_lane = |lane: StageLane, parallel_stages| {
         let stages = stages.iter().copied().filter(move |stage| stage.lane() == lane);
-        futures::stream::iter(stages).map(&run_one).buffer_unordered(at_once).collect::<Vec<_>>()
+        futures::stream::iter(stages).map(&run_one).buffer_unordered(parallel_stages).collect::<Vec<_>>()
     };
+
     let compile = async {
         if stages.contains(&CiStage::Tests) {
-            start.wait_for_doc_tests().await;
+            initial_state.wait_for_doc_tests().await;
         }
-        run(StageLane::Compiler, 1).await
+        run_lane(StageLane::Compiler, 1).await
     };
-    let (compiled, tested) = tokio::join!(compile, run(StageLane::Main, 2));
-    let rows = [compiled, tested, run(StageLane::End, 1).await].concat();
-    Ok(report(&rows, minutes(began)))
+    let (compiler_rows, main_rows) = tokio::join!(compile, run_lane(StageLane::Main, 2));
+    let rows = [compiler_rows, main_rows, run_lane(StageLane::End, 1).await].concat();
+    Ok(report(&rows, minutes_since(run_started)))
 }
 
-fn row(stage: CiStage, end: StageResult, started: Instant) -> StageRow {
-    let (result, detail) = match end {
+fn row(stage: CiStage, stage_result: StageResult, started: Instant) -> StageRow {
+    let (result, detail) = match stage_result {
         StageResult::Passed(detail) => (PASSED, detail),
         StageResult::NotRun(reason) => ("not run", reason),
         StageResult::Failed(lines) => {
@@ -72,23 +74,23 @@ fn row(stage: CiStage, end: StageResult, started: Instant) -> StageRow {
             (FAILED, lines.first().cloned().unwrap_or_default())
         }
     };
-    StageRow { stage: stage.name(), result, minutes: minutes(started), detail }
+    StageRow { stage: stage.name(), result, minutes: minutes_since(started), detail }
 }
 
-/// The minutes since then, rounded to a tenth.
-fn minutes(since: Instant) -> f64 {
-    (since.elapsed().as_secs_f64() / 6.0).round() / 10.0
+/// The minutes since `start`, rounded to a tenth.
+fn minutes_since(start: Instant) -> f64 {
+    (start.elapsed().as_secs_f64() / 6.0).round() / 10.0
 }
 
 fn report(rows: &[StageRow], minutes: f64) -> TaskOutcome {
     let failed: Vec<_> = rows.iter().filter(|row| row.result == FAILED).map(|row| row.stage.as_str()).collect();
-    let outcome = table(rows).into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line).field("stages", rows);
+    let outcome = TaskOutcome::from_lines(format_table(rows)).field("stages", rows);
     // This is less than the sum, because some stages ran in parallel.
     let outcome = outcome.add_line(format!("{minutes:.1} minutes from beginning to end"));
     if failed.is_empty() { outcome } else { outcome.failed(format!("failed: {}", failed.join(", "))) }
 }
 
-fn table(rows: &[StageRow]) -> Vec<String> {
+fn format_table(rows: &[StageRow]) -> Vec<String> {
     let mut table = vec![["stage", "result", "minutes"].map(str::to_owned)];
     table.extend(rows.iter().map(|row| [row.stage.clone(), row.result.to_owned(), format!("{:.1}", row.minutes)]));
     let mut lines = columns(&table, 2);
@@ -112,7 +114,7 @@ mod tests {
         let rows = [row("format", "passed", ""), row("tests", "FAILED", "1 tests failed")];
         let expected =
             ["stage   result  minutes", "format  passed      1.3", "tests   FAILED      1.3  1 tests failed"];
-        assert_eq!(table(&rows), expected);
+        assert_eq!(format_table(&rows), expected);
     }
 
     #[test]

@@ -6,9 +6,9 @@ use std::path::Path;
 use anyhow::anyhow;
 use clap::ValueEnum;
 
-use super::arrows::wrong_arrows;
+use super::arrows::find_wrong_arrows;
 use super::command_output;
-use crate::cargo::{cargo, command, metadata, own_program};
+use crate::cargo::{built_program, cargo, command, metadata};
 use crate::codegen;
 use crate::outcome::note;
 use crate::suite::{SuiteOptions, SuiteReport, SuiteScope, TestSuite};
@@ -35,7 +35,7 @@ pub(super) enum StageLane {
     End,
 }
 
-/// A check, in the order of the run within its lane.
+/// A check. The stages of one lane run in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CiStage {
     /// `cargo fmt --check`
@@ -88,7 +88,7 @@ impl CiStage {
     }
 
     /// What it checks, as shown in the help.
-    pub(super) fn what(self) -> String {
+    pub(super) fn describe(self) -> String {
         self.to_possible_value().and_then(|value| value.get_help().map(ToString::to_string)).unwrap_or_default()
     }
 }
@@ -105,12 +105,11 @@ pub(super) struct InitialState {
 impl InitialState {
     /// Builds what these stages need.
     pub(super) async fn prepare(stages: &[CiStage]) -> anyhow::Result<Self> {
-        let suite = match stages.iter().any(|stage| stage.needs_the_tests()) {
-            true => Some(
-                TestSuite::build(SuiteOptions { scope: SuiteScope::Workspace, filter: None, frozen_tree: true })
-                    .await?,
-            ),
-            false => None,
+        let suite = if stages.iter().any(|stage| stage.needs_the_tests()) {
+            let options = SuiteOptions { scope: SuiteScope::Workspace, filter: None, frozen_tree: true };
+            Some(TestSuite::build(options).await?)
+        } else {
+            None
         };
         Ok(Self { tree: read_tree_state().await, suite })
     }
@@ -124,25 +123,32 @@ impl InitialState {
         }
     }
 
-    /// Has `run` run some of the tests.
+    /// Calls `run` with the built tests, prints its report, and turns that into the result of a stage.
     async fn test(&self, run: impl AsyncFnOnce(&TestSuite) -> anyhow::Result<SuiteReport>) -> StageResult {
         let Some(suite) = &self.suite else { return StageResult::Failed(vec!["the tests were not built".to_owned()]) };
         let report = match run(suite).await {
             Ok(report) => report,
             Err(error) => return StageResult::Failed(format_chain(&error)),
         };
-        report.lines().iter().for_each(|line| note(command_output::without_hosts(line)));
-        if report.failed() > 0 { StageResult::Failed(vec![report.sum()]) } else { StageResult::Passed(report.sum()) }
+
+        for line in report.lines() {
+            note(command_output::without_hosts(&line));
+        }
+        if report.failed() > 0 {
+            StageResult::Failed(vec![report.format_totals()])
+        } else {
+            StageResult::Passed(report.format_totals())
+        }
     }
 }
 
 /// Runs a stage.
 pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResult {
     match stage {
-        CiStage::Format => format().await,
+        CiStage::Format => check_format().await,
         CiStage::Generated => check_generated().await,
-        CiStage::Arrows => arrows(),
-        CiStage::Deny => deny().await,
+        CiStage::Arrows => check_arrows(),
+        CiStage::Deny => run_cargo_deny().await,
         CiStage::Shellcheck => check_scripts().await,
         CiStage::Clippy => run_clippy().await,
         CiStage::Features => check_features().await,
@@ -156,33 +162,36 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
     }
 }
 
-/// There `.ci/run` installs what containers need, so nothing excuses them.
+/// On such a machine `.ci/run` installs what containers need, so the tests with containers must not be skipped.
 fn is_root_on_debian() -> bool {
-    let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
+    let is_root = std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0);
     is_root && Path::new("/etc/debian_version").exists()
 }
 
-fn with(mut command: std::process::Command, arguments: &[&str]) -> std::process::Command {
+fn with_arguments(mut command: std::process::Command, arguments: &[&str]) -> std::process::Command {
     command.args(arguments);
     command
 }
 
 /// A low-priority cargo command that does not write the lock file or report downloads.
-fn yielding(arguments: &[&str]) -> std::process::Command {
+fn low_priority_cargo(arguments: &[&str]) -> std::process::Command {
     let cargo = cargo();
     let (verb, rest) = arguments.split_at(1.min(arguments.len()));
     let mut nice = command("nice");
     nice.args(["-n", "19"]).arg(cargo.get_program());
-    with(with(with(nice, verb), &["--locked", "--quiet"]), rest)
+    nice.args(verb).args(["--locked", "--quiet"]).args(rest);
+    nice
 }
 
-async fn format() -> StageResult {
-    match command_output::run(with(cargo(), &["fmt", "--all", "--check", "--", "-l"]), "cargo fmt --check").await {
+async fn check_format() -> StageResult {
+    match command_output::run(with_arguments(cargo(), &["fmt", "--all", "--check", "--", "-l"]), "cargo fmt --check")
+        .await
+    {
         StageResult::Failed(files) => {
             let advice = "these files are not formatted: run `cargo xtask fix`".to_owned();
             StageResult::Failed([advice].into_iter().chain(files.into_iter().skip(1)).collect())
         }
-        end => end,
+        result => result,
     }
 }
 
@@ -190,42 +199,42 @@ async fn check_generated() -> StageResult {
     if let Err(error) = codegen::run(&codegen::CodegenArgs { check: true }) {
         return StageResult::Failed(format_chain(&error));
     }
-    command_output::run(own_program("testbench", &["bless", "--check"]), "cargo xtask bless --check").await
+    command_output::run(built_program("testbench", &["bless", "--check"]), "cargo xtask bless --check").await
 }
 
-fn arrows() -> StageResult {
+fn check_arrows() -> StageResult {
     let metadata = match metadata() {
         Ok(metadata) => metadata,
         Err(failure) => return StageResult::Failed(format_chain(&failure)),
     };
-    match wrong_arrows(&metadata) {
+    match find_wrong_arrows(&metadata) {
         Ok(wrong) if wrong.is_empty() => StageResult::Passed(String::new()),
         Ok(wrong) => StageResult::Failed(wrong),
         Err(reason) => StageResult::Failed(vec![reason.to_string()]),
     }
 }
 
-async fn deny() -> StageResult {
-    let version = command_output::capture_output(with(cargo(), &["deny", "--version"])).await;
+async fn run_cargo_deny() -> StageResult {
+    let version = command_output::capture_output(with_arguments(cargo(), &["deny", "--version"])).await;
     if !version.is_ok_and(|output| output.success) {
         return StageResult::Failed(vec![
             "cargo-deny is not installed: run `cargo install cargo-deny --locked`".to_owned(),
         ]);
     }
-    let check = with(cargo(), &["deny", "--locked", "check", "licenses", "bans", "sources"]);
+    let check = with_arguments(cargo(), &["deny", "--locked", "check", "licenses", "bans", "sources"]);
     match command_output::run(check, "cargo deny check").await {
         StageResult::Passed(_) => {
             StageResult::Passed("advisories not run: they need the network's database".to_owned())
         }
-        end => end,
+        result => result,
     }
 }
 
 async fn check_scripts() -> StageResult {
-    match command_output::capture_output(with(command("git"), &["ls-files", "*.sh", ".ci/run"])).await {
+    match command_output::capture_output(with_arguments(command("git"), &["ls-files", "*.sh", ".ci/run"])).await {
         Ok(listed) if listed.success => {
             let scripts: Vec<&str> = listed.stdout.lines().collect();
-            command_output::run(with(command("shellcheck"), &scripts), "shellcheck").await
+            command_output::run(with_arguments(command("shellcheck"), &scripts), "shellcheck").await
         }
         _ => StageResult::NotRun("git can't list the scripts".to_owned()),
     }
@@ -236,10 +245,13 @@ async fn run_clippy() -> StageResult {
     let wrapper = std::env::var_os("RUSTC_WORKSPACE_WRAPPER");
     if wrapper.is_none_or(|wrapper| wrapper != "clippy-driver") {
         let arguments = ["clippy", "--workspace", "--all-targets", "--all-features", "--", "-D", "warnings"];
-        return command_output::run(yielding(&arguments), "cargo clippy").await;
+        return command_output::run(low_priority_cargo(&arguments), "cargo clippy").await;
     }
-    command_output::run_without_warnings(yielding(&["test", "--workspace", "--all-features", "--no-run"]), "clippy")
-        .await
+    command_output::run_without_warnings(
+        low_priority_cargo(&["test", "--workspace", "--all-features", "--no-run"]),
+        "clippy",
+    )
+    .await
 }
 
 /// Checks each library as its users build it, because with all features enabled a missing `cfg` would not be noticed.
@@ -256,6 +268,7 @@ async fn check_features() -> StageResult {
         "checks",
         "controller",
     ];
+
     let packages = libraries.map(|library| format!("{}{library}", crate::cargo::PACKAGE_PREFIX));
     let mut arguments = vec!["check", "--no-default-features", "--package", "zk2kraft"];
     arguments.extend(packages.iter().flat_map(|package| ["--package", package]));
@@ -266,19 +279,19 @@ async fn check_features() -> StageResult {
         &["check", "--package", "demo"],
         &["check", "--package", "tour"],
     ] {
-        let mut check = yielding(arguments);
+        let mut check = low_priority_cargo(arguments);
         // Clippy has its own stage, and would only slow this one down.
         check.env_remove("RUSTC_WORKSPACE_WRAPPER");
-        let end = command_output::run_without_warnings(check, &format!("cargo {}", arguments.join(" "))).await;
-        if !matches!(end, StageResult::Passed(_)) {
-            return end;
+        let result = command_output::run_without_warnings(check, &format!("cargo {}", arguments.join(" "))).await;
+        if !matches!(result, StageResult::Passed(_)) {
+            return result;
         }
     }
     StageResult::Passed(String::new())
 }
 
 async fn build_docs() -> StageResult {
-    let mut docs = yielding(&["doc", "--workspace", "--no-deps", "--all-features"]);
+    let mut docs = low_priority_cargo(&["doc", "--workspace", "--no-deps", "--all-features"]);
     // Clippy has already seen the code with these features.
     docs.env("RUSTDOCFLAGS", "-D warnings").env_remove("RUSTC_WORKSPACE_WRAPPER");
     command_output::run(docs, "cargo doc").await
@@ -292,6 +305,7 @@ fn format_chain(error: &anyhow::Error) -> Vec<String> {
 /// The state of the source tree, to compare with a later one, or why it can't be read.
 pub(super) async fn read_tree_state() -> anyhow::Result<String> {
     let mut state = String::new();
+
     for arguments in [["status", "--porcelain"].as_slice(), &["diff"]] {
         let mut git = command("git");
         git.args(arguments);
@@ -324,11 +338,11 @@ mod tests {
     #[tokio::test]
     async fn a_changed_tree_is_told_by_what_changed() {
         let unlike = Ok("nothing like it\n".to_owned());
-        let end = check_tree(&unlike).await;
+        let result = check_tree(&unlike).await;
         // Outside a checkout there is nothing to compare.
         assert!(
-            matches!(&end, StageResult::Failed(lines) if lines[0].contains("changed the tree"))
-                || matches!(end, StageResult::NotRun(_))
+            matches!(&result, StageResult::Failed(lines) if lines[0].contains("changed the tree"))
+                || matches!(result, StageResult::NotRun(_))
         );
         assert_eq!(check_tree(&Err(anyhow!("no git"))).await, StageResult::NotRun("no git".to_owned()));
     }
@@ -336,7 +350,7 @@ mod tests {
     #[test]
     fn every_stage_says_what_it_checks_under_the_name_that_is_typed() {
         for stage in CiStage::value_variants() {
-            assert!(!stage.what().is_empty(), "{stage:?}");
+            assert!(!stage.describe().is_empty(), "{stage:?}");
             assert_eq!(stage.to_possible_value().unwrap().get_name(), stage.name());
         }
     }

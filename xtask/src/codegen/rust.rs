@@ -12,17 +12,17 @@ pub(super) fn write(table: &RecordTable, source: &str) -> String {
     let mut out = format!(
         "//! Generated from `{source}` by `cargo xtask codegen`.\n//! Change the table, not this file.\n\n\
          use std::fmt;\n\n{}\n",
-        imports(table)
+        render_imports(table)
     );
-    out += &record_enum(table, RecordEnum::Metadata);
-    out += &record_enum(table, RecordEnum::Control);
+    out += &render_record_enum(table, RecordEnum::Metadata);
+    out += &render_record_enum(table, RecordEnum::Control);
     for entry in &table.entries {
-        out += &structure(entry);
+        out += &render_entry(entry);
     }
     out
 }
 
-fn imports(table: &RecordTable) -> String {
+fn render_imports(table: &RecordTable) -> String {
     let fields = || table.entries.iter().flat_map(|entry| &entry.fields);
     let ids: BTreeSet<&str> = fields()
         .filter_map(|field| match &field.kind.base {
@@ -48,19 +48,19 @@ enum RecordEnum {
     Control,
 }
 
-fn record_enum(table: &RecordTable, which: RecordEnum) -> String {
+fn render_record_enum(table: &RecordTable, which: RecordEnum) -> String {
     let mut out = String::from("message_enum! {\n");
     match which {
         RecordEnum::Metadata => {
-            out += &doc(4, "A metadata record: what the value of a record of the log says.");
+            out += &render_doc(4, "A metadata record: what the value of a record of the log says.");
             out += "    MetadataRecord,\n";
-            out += &doc(4, "Kafka's number of the record, as in its frame.");
+            out += &render_doc(4, "Kafka's number of the record, as in its frame.");
             out += "    api_key: i16;\n\n";
         }
         RecordEnum::Control => {
-            out += &doc(4, "A control record: what Raft itself says in the log and in snapshots.");
+            out += &render_doc(4, "A control record: what Raft itself says in the log and in snapshots.");
             out += "    ControlRecord,\n";
-            out += &doc(4, "Kafka's number of the record, as in its key.");
+            out += &render_doc(4, "Kafka's number of the record, as in its key.");
             out += "    record_type: i16;\n\n";
         }
     }
@@ -76,32 +76,32 @@ fn record_enum(table: &RecordTable, which: RecordEnum) -> String {
             },
             _ => continue,
         };
-        out += &doc(4, &entry.doc);
+        out += &render_doc(4, &entry.doc);
         out += &format!("    {variant}({name}) = {number}, {kafkas_name:?};\n");
     }
     out + "}\n\n"
 }
 
-fn structure(entry: &TableEntry) -> String {
-    let mut out = declaration(entry);
-    out += &default(entry);
-    out += &debug(entry);
+fn render_entry(entry: &TableEntry) -> String {
+    let mut out = render_declaration(entry);
+    out += &render_default_impl(entry);
+    out += &render_debug_impl(entry);
     if let EntryKind::Record { lowest, highest, .. } | EntryKind::Control { lowest, highest, .. } = entry.kind {
         out += &format!("message!({}, {lowest}..={highest});\n\n", entry.name);
     }
-    out += &lister(entry);
+    out += &render_fields_method(entry);
     out += &format!("impl WireField for {} {{\n", entry.name);
     if entry.kind == EntryKind::Struct {
         out += &format!("const SIZE_MIN: usize = {};\n\n", size_min(entry));
     }
-    out += &encoder(entry);
-    out += &decoder(entry);
+    out += &render_encoder(entry);
+    out += &render_decoder(entry);
     out += "fn value(&self, version: i16) -> FieldValue {\nFieldValue::Struct(self.fields(version))\n}\n}\n\n";
     out
 }
 
-fn declaration(entry: &TableEntry) -> String {
-    let mut out = doc(0, &entry.doc);
+fn render_declaration(entry: &TableEntry) -> String {
+    let mut out = render_doc(0, &entry.doc);
     let mut derives = vec!["Clone", "PartialEq"];
     if !has_secret(entry) {
         derives.insert(0, "Debug");
@@ -111,23 +111,24 @@ fn declaration(entry: &TableEntry) -> String {
     }
     match entry.kind {
         EntryKind::Record { key, lowest, highest } => {
-            out += &format!("///\n/// Api key {key}, {}.\n", versions(lowest, highest));
+            out += &format!("///\n/// Api key {key}, {}.\n", describe_versions(lowest, highest));
         }
         EntryKind::Control { number, lowest, highest } => {
-            out += &format!("///\n/// Type {number}, {}.\n", versions(lowest, highest));
+            out += &format!("///\n/// Type {number}, {}.\n", describe_versions(lowest, highest));
         }
         EntryKind::Struct => {}
     }
+
     out += &format!("#[derive({})]\npub struct {} {{\n", derives.join(", "), entry.name);
     for field in &entry.fields {
-        out += &doc(4, &field_doc(field));
+        out += &render_doc(4, &field_doc(field));
         out += &format!("    pub {}: {},\n", rust_name(field), rust_type(&field.kind));
     }
-    out += &doc(4, "Tagged fields that this code does not know, kept as they are.");
+    out += &render_doc(4, "Tagged fields that this code does not know, kept as they are.");
     out + "    pub unknown_tags: UnknownTags,\n}\n\n"
 }
 
-fn versions(lowest: i16, highest: i16) -> String {
+fn describe_versions(lowest: i16, highest: i16) -> String {
     if lowest == highest { format!("version {lowest}") } else { format!("versions {lowest} to {highest}") }
 }
 
@@ -145,6 +146,7 @@ fn field_doc(field: &TableField) -> String {
         None if field.kind.nullable => facts.push("default empty, not null".to_owned()),
         None => {}
     }
+
     let facts = facts.join(", ");
     match facts.split_at_checked(1) {
         Some((first, rest)) => format!("{} {}{rest}.", field.doc, first.to_uppercase()),
@@ -153,7 +155,7 @@ fn field_doc(field: &TableField) -> String {
 }
 
 /// Implements `Default` if Kafka's defaults differ from those of `derive(Default)`.
-fn default(entry: &TableEntry) -> String {
+fn render_default_impl(entry: &TableEntry) -> String {
     if entry.fields.iter().all(has_rusts_default) {
         return String::new();
     }
@@ -165,7 +167,7 @@ fn default(entry: &TableEntry) -> String {
 }
 
 /// Implements `Debug` without the secrets.
-fn debug(entry: &TableEntry) -> String {
+fn render_debug_impl(entry: &TableEntry) -> String {
     if !has_secret(entry) {
         return String::new();
     }
@@ -184,9 +186,9 @@ fn debug(entry: &TableEntry) -> String {
     out + ".field(\"unknown_tags\", &self.unknown_tags)\n.finish()\n}\n}\n\n"
 }
 
-fn lister(entry: &TableEntry) -> String {
+fn render_fields_method(entry: &TableEntry) -> String {
     let mut out = format!("impl {} {{\n", entry.name);
-    out += &doc(
+    out += &render_doc(
         4,
         "The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.",
     );
@@ -198,7 +200,7 @@ fn lister(entry: &TableEntry) -> String {
     out + ".finish()\n}\n}\n\n"
 }
 
-fn encoder(entry: &TableEntry) -> String {
+fn render_encoder(entry: &TableEntry) -> String {
     let mut out =
         format!("fn put(&self, {}: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {{\n", version_parameter(entry));
     for field in entry.fields.iter().filter(|field| field.tag.is_none()) {
@@ -209,19 +211,20 @@ fn encoder(entry: &TableEntry) -> String {
             0 => put,
             since => format!(
                 "if version >= {since} {{\n{put}}} else if {} {{\nreturn Err(not_in_version(version, {name:?}));\n}}\n",
-                is_set(field)
+                render_is_set_condition(field)
             ),
         };
     }
-    let tagged = tagged(entry);
+    let tagged = list_tagged_fields(entry);
     if tagged.is_empty() {
         return out + "TagWriter::default().finish(&self.unknown_tags, 0, out)\n}\n\n";
     }
+
     out += "let mut tags = TagWriter::default();\n";
     for (tag, field) in &tagged {
         let name = kafka_name(field);
         let rust = rust_name(field);
-        out += &format!("if {} {{\n", is_set(field));
+        out += &format!("if {} {{\n", render_is_set_condition(field));
         if field.since > 0 {
             out += &format!("if version < {} {{\nreturn Err(not_in_version(version, {name:?}));\n}}\n", field.since);
         }
@@ -230,8 +233,8 @@ fn encoder(entry: &TableEntry) -> String {
     out + &format!("tags.finish(&self.unknown_tags, {}, out)\n}}\n\n", tagged.len())
 }
 
-fn decoder(entry: &TableEntry) -> String {
-    let tagged = tagged(entry);
+fn render_decoder(entry: &TableEntry) -> String {
+    let tagged = list_tagged_fields(entry);
     let mut out = format!(
         "fn get(reader: &mut SliceReader<'_>, {}: i16) -> Result<Self, DecodeError> {{\n",
         version_parameter(entry)
@@ -249,6 +252,7 @@ fn decoder(entry: &TableEntry) -> String {
     if tagged.is_empty() {
         return out + "unknown_tags: read_unknown_tags(reader)?,\n})\n}\n\n";
     }
+
     out += "unknown_tags: UnknownTags::default(),\n};\n";
     out +=
         &format!("record.unknown_tags = read_tags(reader, version, {}, |tag, reader| {{\nmatch tag {{\n", tagged.len());
@@ -261,13 +265,13 @@ fn decoder(entry: &TableEntry) -> String {
     out + "_ => return Ok(false),\n}\nOk(true)\n})?;\nOk(record)\n}\n\n"
 }
 
-/// Without fields, the version is not used.
+/// The name of the version parameter, which is unused if the entry has no fields.
 fn version_parameter(entry: &TableEntry) -> &'static str {
     if entry.fields.is_empty() { "_version" } else { "version" }
 }
 
 /// The tagged fields, by ascending tag.
-fn tagged(entry: &TableEntry) -> Vec<(u32, &TableField)> {
+fn list_tagged_fields(entry: &TableEntry) -> Vec<(u32, &TableField)> {
     let mut tagged: Vec<_> = entry.fields.iter().filter_map(|field| Some((field.tag?, field))).collect();
     tagged.sort_by_key(|(tag, _)| *tag);
     tagged
@@ -294,6 +298,7 @@ fn default_value(field: &TableField) -> String {
             _ => default.clone(),
         };
     }
+
     let value = match base {
         _ if *array => "Vec::new()".to_owned(),
         BaseType::Bool => "false".to_owned(),
@@ -309,7 +314,7 @@ fn default_value(field: &TableField) -> String {
 }
 
 /// The condition under which the field differs from its default.
-fn is_set(field: &TableField) -> String {
+fn render_is_set_condition(field: &TableField) -> String {
     let name = rust_name(field);
     let FieldKind { base, array, nullable } = &field.kind;
     match (&field.default, base) {
@@ -375,7 +380,7 @@ fn snake_case(name: &str) -> String {
 }
 
 /// A doc comment, wrapped into lines.
-fn doc(indent: usize, text: &str) -> String {
+fn render_doc(indent: usize, text: &str) -> String {
     let start = format!("{}///", " ".repeat(indent));
     let mut out = String::new();
     let mut line = start.clone();
@@ -421,7 +426,7 @@ mod tests {
 
     #[test]
     fn long_comments_are_broken_between_words() {
-        let text = doc(4, &"word ".repeat(60));
+        let text = render_doc(4, &"word ".repeat(60));
         assert!(
             text.lines().count() > 1 && text.lines().all(|line| line.len() <= WIDTH && line.starts_with("    /// w"))
         );

@@ -71,7 +71,7 @@ pub(super) enum BaseType {
     Struct(String),
 }
 
-/// What is wrong with the table, and in which line, from 1.
+/// What is wrong with the table, and in which line. The first line has the number 1.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TableError {
     line: usize,
@@ -118,6 +118,7 @@ pub(super) fn parse(text: &str) -> Result<RecordTable, TableError> {
             entries.push(parse_entry(line, &cells).map_err(refuse)?);
         }
     }
+
     let table = RecordTable { entries };
     check(&table)?;
     Ok(table)
@@ -158,6 +159,7 @@ fn parse_field(line: usize, cells: &[&str]) -> anyhow::Result<TableField> {
         doc: parse_doc(doc)?,
         line,
     };
+
     for attribute in attributes.split(',').map(str::trim).filter(|attribute| !attribute.is_empty()) {
         match attribute.split_once(' ').unwrap_or((attribute, "")) {
             ("tag", number) => {
@@ -181,24 +183,31 @@ fn parse_doc(doc: &str) -> anyhow::Result<String> {
     if doc.ends_with('.') { Ok(doc.to_owned()) } else { Err(anyhow!("the sentence is missing, or its full stop is")) }
 }
 
-/// `key 3` or `type 3`.
+/// Parses, for example, `key 3` or `type 3`.
 fn parse_number(cell: &str, word: &str) -> anyhow::Result<i16> {
     let number = cell.strip_prefix(word).and_then(|number| number.trim().parse().ok());
     number.filter(|number| *number >= 0).ok_or_else(|| anyhow!("{cell:?} should be the word {word} and a number"))
 }
 
-/// `versions 0-2`, both ends inclusive.
+/// Parses, for example, `versions 0-2`. Both ends are inclusive.
 fn parse_versions(cell: &str) -> anyhow::Result<(i16, i16)> {
-    cell.strip_prefix("versions ")
-        .and_then(|range| range.split_once('-'))
-        .and_then(|(low, high)| Some((low.parse().ok()?, high.parse().ok()?)))
-        .filter(|(low, high): &(i16, i16)| 0 <= *low && low <= high)
-        .ok_or_else(|| anyhow!("{cell:?} should look like: versions 0-2"))
+    if let Some(range) = cell.strip_prefix("versions ")
+        && let Some((lowest, highest)) = range.split_once('-')
+        && let Ok(lowest) = lowest.parse::<i16>()
+        && let Ok(highest) = highest.parse::<i16>()
+        && (0..=highest).contains(&lowest)
+    {
+        return Ok((lowest, highest));
+    }
+    Err(anyhow!("{cell:?} should look like: versions 0-2"))
 }
 
 fn parse_kind(text: &str) -> anyhow::Result<FieldKind> {
-    let (text, nullable) = text.strip_suffix('?').map_or((text, false), |text| (text, true));
-    let (text, array) = text.strip_prefix("[]").map_or((text, false), |text| (text, true));
+    let nullable = text.ends_with('?');
+    let text = text.strip_suffix('?').unwrap_or(text);
+    let array = text.starts_with("[]");
+    let text = text.strip_prefix("[]").unwrap_or(text);
+
     let int = |size| BaseType::Int { rust: text.to_owned(), newtype: false, size };
     let base = match text {
         "bool" => BaseType::Bool,
@@ -220,6 +229,7 @@ fn parse_kind(text: &str) -> anyhow::Result<FieldKind> {
             }
         }
     };
+
     if nullable && !array && base != BaseType::String {
         return Err(anyhow!("only a string or an array can be nullable"));
     }
@@ -247,6 +257,7 @@ fn check(table: &RecordTable) -> Result<(), TableError> {
         if !names.insert(&entry.name) {
             return Err(refuse(format!("there are two {}", entry.name)));
         }
+
         let number = match entry.kind {
             EntryKind::Record { key, .. } => Some(("key", key)),
             EntryKind::Control { number, .. } => Some(("type", number)),
@@ -257,6 +268,7 @@ fn check(table: &RecordTable) -> Result<(), TableError> {
         {
             return Err(refuse(format!("{word} {number} is taken")));
         }
+
         let (lowest, highest) = match entry.kind {
             EntryKind::Record { lowest, highest, .. } | EntryKind::Control { lowest, highest, .. } => (lowest, highest),
             // A struct must come after the record that refers to it, so its versions are known here.
@@ -271,6 +283,7 @@ fn check(table: &RecordTable) -> Result<(), TableError> {
             }
         }
     }
+
     for entry in &table.entries {
         for field in &entry.fields {
             if let BaseType::Struct(name) = &field.kind.base
@@ -300,7 +313,8 @@ fn check_fields(entry: &TableEntry, highest: i16) -> Result<(), TableError> {
             return Err(refuse(format!("tag {tag} is taken")));
         }
     }
-    // The codec distinguishes known tags from unknown ones by a single bound.
+
+    // The codec distinguishes known tags from unknown ones by their count, so the tags must be 0, 1, 2 and so on.
     if let Some((missing, _)) = (0..).zip(&tags).find(|(expected, tag)| expected != *tag) {
         return Err(TableError { line: entry.line, reason: format!("tag {missing} is missing") });
     }

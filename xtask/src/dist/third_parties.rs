@@ -1,4 +1,4 @@
-//! The crates of others in the program: their licences and notices, and a software bill of materials (CycloneDX 1.5).
+//! The third-party crates in the program: their licences and notices, and a software bill of materials (CycloneDX 1.5).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -13,7 +13,7 @@ use super::{NAME, run_for_output};
 use crate::cargo::cargo;
 use crate::repository_root;
 
-/// The beginnings of the names of files with terms, in lower case.
+/// How the names of licence and notice files begin, in lower case.
 const NOTICE_FILES: [&str; 5] = ["licence", "license", "copying", "copyright", "notice"];
 
 const INTRODUCTION: &str = "\
@@ -21,7 +21,7 @@ The program contains the crates below, unchanged. Their sources are in Rust's pu
 It also contains Rust's standard library (MIT OR Apache-2.0) and the C library musl (MIT).
 ";
 
-/// A crate of others that is compiled into the program.
+/// A third-party crate that is compiled into the program.
 pub(super) struct ThirdParty {
     name: String,
     version: String,
@@ -29,7 +29,7 @@ pub(super) struct ThirdParty {
     sha256: String,
     /// An SPDX expression.
     license: String,
-    /// The content of its files with terms.
+    /// The content of its licence and notice files.
     notices: Vec<String>,
 }
 

@@ -18,20 +18,22 @@ pub(super) fn parse(stdout: &str, if_ignored: &TestResult) -> LibtestOutput {
     let mut printed = LibtestOutput::default();
     // The last heading, and the test whose output is being shown below it.
     let mut heading = "";
-    let mut showing = None;
+    let mut shown_test = None;
     for line in stdout.lines() {
         if matches!(line, "successes:" | "failures:") || line.starts_with("test result: ") {
             heading = line;
-            showing = None;
+            shown_test = None;
         } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" ----")) {
-            showing = Some(name.trim_end_matches(" stdout"));
-        } else if let Some(name) = showing {
+            shown_test = Some(name.trim_end_matches(" stdout"));
+        } else if let Some(name) = shown_test {
             if let Some(TestResult::Failed(output)) = printed.ended.get_mut(name) {
                 output.extend([line, "\n"]);
-            } else if let Some(reason) = read_excuse(name, line) {
+            } else if let Some(reason) = read_skip_reason(name, line) {
                 printed.ended.insert(name.to_owned(), TestResult::Skipped(reason));
             }
-        } else if let Some(name) = line.strip_prefix("    ").filter(|_| heading == "successes:") {
+        } else if heading == "successes:"
+            && let Some(name) = line.strip_prefix("    ")
+        {
             // A test's own line is lost if another one writes to standard output at that moment.
             printed.ended.entry(name.to_owned()).or_insert(TestResult::Passed);
         } else {
@@ -56,20 +58,23 @@ fn read_result(line: &str, if_ignored: &TestResult) -> Option<(String, TestResul
         _ if end.starts_with("ignored") => if_ignored.clone(),
         _ => return None,
     };
-    let added = [" - should panic", " - compile fail", " - compile"];
-    let name = added.iter().find_map(|added| name.strip_suffix(added)).unwrap_or(name);
+    let suffixes = [" - should panic", " - compile fail", " - compile"];
+    let name = suffixes.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
     Some((name.trim_end().to_owned(), result))
 }
 
-/// The reason in `case NAME: not run, REASON`. With `contract` before it, it counts only in the test of that very case,
-/// because the test of a mutant runs all cases.
-fn read_excuse(test: &str, line: &str) -> Option<String> {
+/// The reason in `case NAME: not run, REASON`. A line that begins with `contract case NAME` counts only if `test` is
+/// the test of that case, because the test of a mutant runs all cases.
+fn read_skip_reason(test: &str, line: &str) -> Option<String> {
     let (case, reason) = line.split_once(": not run, ")?;
     if case.starts_with("case ") {
         return Some(reason.to_owned());
     }
     let is_own_case = case.strip_prefix("contract case ") == test.rsplit("::").next();
-    is_own_case.then(|| format!("this case of the contract does not apply to the store: {reason}"))
+    if !is_own_case {
+        return None;
+    }
+    Some(format!("this case of the contract does not apply to the store: {reason}"))
 }
 
 #[cfg(test)]

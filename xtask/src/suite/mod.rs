@@ -1,7 +1,7 @@
-//! Runs tests and accounts for each: where it ran, its result, or why it did not run.
+//! Runs tests and reports on each: where it ran, its result, or why it did not run.
 //!
 //! - [`libtest`]: parses the output of a test program;
-//! - [`run`](mod@run): builds the test programs, and has [`program`] run each;
+//! - [`run`](mod@run): builds the test programs, and runs each with [`program`];
 //! - [`results`]: the report;
 //! - [`promises`]: after a run of the whole workspace, each row of testbench/PROMISES.md counts as a test: the tests that it names must have
 //!   passed;

@@ -10,10 +10,11 @@ use anyhow::Context as _;
 use super::libtest::parse;
 use super::results::{TestEntry, TestResult};
 
-/// The name of the test programs that `testbench/trials` is for. Only they may have ignored tests.
+/// The name of the test programs that run scenarios with `testbench/trials`. Only they may have ignored tests.
 pub(super) const SCENARIOS: &str = "scenarios";
 
-/// Any other test program that runs longer than this hangs. The slowest takes about ten minutes on two busy cores.
+/// Any other test program that runs longer than this is assumed to hang. The slowest takes about ten minutes on two
+/// busy cores.
 const PROGRAM_LIMIT: Duration = Duration::from_mins(40);
 
 /// Runs the program `binary` of `package`. If it fails although no test did, or a test does not end, the program as a
@@ -24,11 +25,13 @@ pub(super) async fn run_program(
     binary: &str,
     output: &Path,
 ) -> anyhow::Result<Vec<TestEntry>> {
-    let [out, err] = ["stdout.txt", "stderr.txt"].map(|stream| output.with_added_extension(stream));
+    let stdout_file = output.with_added_extension("stdout.txt");
+    let stderr_file = output.with_added_extension("stderr.txt");
     let create = |file: &Path| File::create(file).with_context(|| format!("{} can't be written", file.display()));
-    program.arg("--show-output").stdin(Stdio::null()).stdout(create(&out)?).stderr(create(&err)?);
+    program.arg("--show-output").stdin(Stdio::null()).stdout(create(&stdout_file)?).stderr(create(&stderr_file)?);
+
     let (limit, if_ignored) = if binary == SCENARIOS {
-        // They report each result there as soon as they have it, and have their own time limits.
+        // Scenarios print each result on standard error as soon as they have it, and have their own time limits.
         program.stderr(Stdio::inherit());
         (Duration::MAX, TestResult::Skipped("they are for `cargo xtask ci`, `prove` and `explore`".to_owned()))
     } else {
@@ -36,18 +39,26 @@ pub(super) async fn run_program(
     };
     let status = tokio::time::timeout(limit, tokio::process::Command::from(program).kill_on_drop(true).status()).await;
     let status = status.ok().transpose().with_context(|| format!("{package} {binary} can't be run"))?;
+
     let read = |file| fs::read(file).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let stdout = read(&out)?;
-    let stderr = read(&err)?;
+    let stdout = read(&stdout_file)?;
+    let stderr = read(&stderr_file)?;
     let mut printed = parse(&stdout, &if_ignored);
+
     let has_failed_test = printed.ended.values().any(|result| matches!(result, TestResult::Failed(_)));
     let unfinished = printed.announced.saturating_sub(printed.ended.len());
-    if unfinished > 0 || !(has_failed_test || status.is_some_and(|it| it.success())) {
-        let how = status.map_or_else(|| format!("was stopped after {limit:?}"), |it| format!("ended with {it}"));
+    let has_succeeded = status.is_some_and(|status| status.success());
+    let is_unexplained_failure = !has_succeeded && !has_failed_test;
+    if unfinished > 0 || is_unexplained_failure {
+        let how = match status {
+            Some(status) => format!("ended with {status}"),
+            None => format!("was stopped after {limit:?}"),
+        };
         let reason = format!("{stdout}\n{stderr}\nthe program {how}, and {unfinished} tests did not end");
         printed.ended.insert("(the program as a whole)".to_owned(), TestResult::Failed(reason));
     }
-    let entry = |(name, account)| TestEntry { package: package.to_owned(), binary: binary.to_owned(), name, account };
+
+    let entry = |(name, result)| TestEntry { package: package.to_owned(), binary: binary.to_owned(), name, result };
     Ok(printed.ended.into_iter().map(entry).collect())
 }
 
@@ -70,7 +81,7 @@ mod on_files {
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("echo running 1 test; {script}")]);
             let tests = run_program(shell, "it", binary, &folder.path().join("it")).await.unwrap();
-            assert_eq!(SuiteReport::of(&tests).sum(), sum, "{script}");
+            assert_eq!(SuiteReport::of(&tests).format_totals(), sum, "{script}");
         }
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! A row is `| id | promise | proof |`. The proof is one of:
 //!
-//! - tests as named in this account, and runs of other verbs (`interop PART`, `chaos`, `sim`, `demo`, `twin`), each in
+//! - tests as named in the report, and runs of other verbs (`interop PART`, `chaos`, `sim`, `demo`, `twin`), each in
 //!   backticks;
 //! - `pending, PART: REASON`, for what is still being built; it fails a whole run;
 //! - `no content: REASON`, if the source has no content.
 //!
-//! Each row counts as one test in the account of a whole run.
+//! Each row counts as one test in the report of a whole run.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,7 +20,8 @@ use super::results::{TestEntry, TestResult};
 /// The path of the document, relative to the root of the repository.
 pub(crate) const DOCUMENT: &str = "testbench/PROMISES.md";
 
-/// The lists of questions and gaps that must each have a row: prefix and last number, from 1.
+/// The lists of questions and gaps that must each have a row: the prefix of their ids, and the last number. The
+/// first number is 1.
 const LISTS: [(&str, u32); 3] = [("S", 82), ("G", 27), ("L", 20)];
 
 /// The rows without any content in the source.
@@ -32,7 +33,7 @@ const RUNS: [&str; 4] = ["chaos", "sim", "demo", "twin"];
 /// How a promise is proved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PromiseProof {
-    /// Tests of this account, then runs of other verbs; at least one in total.
+    /// Tests, and runs of other verbs; at least one in total.
     Shown { tests: Vec<String>, runs: Vec<String> },
     /// It is still being built.
     Pending(String),
@@ -43,16 +44,16 @@ pub(super) enum PromiseProof {
 /// The rows of the document. An invalid row has an error instead.
 type PromiseRows = Vec<(String, anyhow::Result<PromiseProof>)>;
 
-/// The rows of the document in `root`, as tests of the account. `ran` has all tests that ran.
-pub(crate) fn account(root: &Path, ran: &[TestEntry]) -> Vec<TestEntry> {
+/// Checks the document in `root`, and returns a test entry for each of its rows. `ran` has all tests that ran.
+pub(crate) fn check_document(root: &Path, ran: &[TestEntry]) -> Vec<TestEntry> {
     match fs::read_to_string(root.join(DOCUMENT)) {
         Ok(text) => check_promises(&text, ran),
         Err(error) => vec![row("(the document)", TestResult::Failed(format!("{DOCUMENT} can't be read: {error}")))],
     }
 }
 
-fn row(id: &str, account: TestResult) -> TestEntry {
-    TestEntry { package: "docs".to_owned(), binary: "promises".to_owned(), name: id.to_owned(), account }
+fn row(id: &str, result: TestResult) -> TestEntry {
+    TestEntry { package: "docs".to_owned(), binary: "promises".to_owned(), name: id.to_owned(), result }
 }
 
 /// All ids, in the order of the lists.
@@ -61,31 +62,33 @@ fn ids() -> impl Iterator<Item = String> {
 }
 
 fn check_promises(text: &str, ran: &[TestEntry]) -> Vec<TestEntry> {
-    let ends: BTreeMap<String, &TestResult> = ran.iter().map(|test| (test.path(), &test.account)).collect();
+    let results: BTreeMap<String, &TestResult> = ran.iter().map(|test| (test.path(), &test.result)).collect();
     let mut rows: BTreeMap<String, Vec<anyhow::Result<PromiseProof>>> = BTreeMap::new();
-    for (id, proof) in read(text) {
+    for (id, proof) in read_rows(text) {
         rows.entry(id).or_default().push(proof);
     }
-    let mut tests: Vec<TestEntry> = ids()
-        .map(|id| {
-            let account = match rows.remove(&id).as_deref() {
-                Some([Ok(proof)]) => check_proof(&id, proof, &ends),
-                Some([Err(wrong)]) => TestResult::Failed(wrong.to_string()),
-                Some(several) if several.len() > 1 => TestResult::Failed(format!("{id} has {} rows", several.len())),
-                _ => TestResult::Failed(format!("{id} has no row in {DOCUMENT}")),
-            };
-            row(&id, account)
-        })
-        .collect();
+
+    let mut tests = Vec::new();
+    for id in ids() {
+        let result = match rows.remove(&id).as_deref() {
+            Some([Ok(proof)]) => check_proof(&id, proof, &results),
+            Some([Err(wrong)]) => TestResult::Failed(wrong.to_string()),
+            Some(several) if several.len() > 1 => TestResult::Failed(format!("{id} has {} rows", several.len())),
+            _ => TestResult::Failed(format!("{id} has no row in {DOCUMENT}")),
+        };
+        tests.push(row(&id, result));
+    }
+
+    // The rows that are left have unknown ids.
     let known = "S1 to S82, G1 to G27 and L1 to L20";
     tests.extend(rows.keys().map(|id| row(id, TestResult::Failed(format!("{id:?} is not one of {known}")))));
     tests
 }
 
-pub(super) fn check_proof(id: &str, proof: &PromiseProof, ends: &BTreeMap<String, &TestResult>) -> TestResult {
+pub(super) fn check_proof(id: &str, proof: &PromiseProof, results: &BTreeMap<String, &TestResult>) -> TestResult {
     match proof {
         PromiseProof::Shown { tests, runs } => {
-            let wrong: Vec<String> = tests.iter().filter_map(|test| wrong_with(id, test, ends)).collect();
+            let wrong: Vec<String> = tests.iter().filter_map(|test| find_test_fault(id, test, results)).collect();
             if !wrong.is_empty() {
                 TestResult::Failed(wrong.join("\n"))
             } else if tests.is_empty() {
@@ -105,12 +108,12 @@ pub(super) fn check_proof(id: &str, proof: &PromiseProof, ends: &BTreeMap<String
 }
 
 /// Why a test does not prove a row, if it does not.
-fn wrong_with(id: &str, test: &str, ends: &BTreeMap<String, &TestResult>) -> Option<String> {
-    match ends.get(test) {
+fn find_test_fault(id: &str, test: &str, results: &BTreeMap<String, &TestResult>) -> Option<String> {
+    match results.get(test) {
         Some(TestResult::Passed) => None,
         Some(TestResult::Failed(_)) => Some(format!("{id} names {test}, which failed")),
         Some(TestResult::Skipped(reason)) => Some(format!("{id} names {test}, which did not run: {reason}")),
-        None => Some(match nearest(test, ends.keys()) {
+        None => Some(match find_nearest_name(test, results.keys()) {
             Some(nearest) => format!("{id} names {test}, which does not exist; the nearest name is {nearest}"),
             None => format!("{id} names {test}, which does not exist, as no test does"),
         }),
@@ -126,7 +129,7 @@ pub(super) fn table_rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
     rows.filter(|cells| cells.last() != Some(&"proof") && !cells.iter().all(|cell| *cell == "---"))
 }
 
-fn read(text: &str) -> PromiseRows {
+fn read_rows(text: &str) -> PromiseRows {
     table_rows(text).map(|cells| (cells[0].to_owned(), read_row(&cells))).collect()
 }
 
@@ -152,11 +155,13 @@ pub(super) fn read_proof(id: &str, text: &str) -> anyhow::Result<PromiseProof> {
     if let Some(rest) = text.strip_prefix("no content") {
         return Ok(PromiseProof::NoContent(with_reason(rest)?.1));
     }
+
     let quoted: Vec<&str> = text.split('`').skip(1).step_by(2).collect();
     let between: String = text.split('`').step_by(2).collect();
     if quoted.is_empty() || between.chars().any(|c| c != ',' && c != ' ') {
         return Err(anyhow!("{id} has a proof that is not a list of names in backticks: {text:?}"));
     }
+
     let (tests, runs): (Vec<&str>, Vec<&str>) = quoted.into_iter().partition(|name| name.contains("::"));
     if let Some(unknown) = runs.iter().find(|run| !is_run(run)) {
         return Err(anyhow!("{id} names {unknown:?}, which is neither a test nor a run of a verb"));
@@ -170,11 +175,14 @@ fn is_run(name: &str) -> bool {
     RUNS.contains(&name) || name.strip_prefix("interop ").is_some_and(|part| !part.is_empty())
 }
 
-/// The most similar name. A test that was moved keeps its own name; otherwise the fewest edits decide.
-fn nearest<'a>(wanted: &str, names: impl Iterator<Item = &'a String>) -> Option<&'a str> {
-    let own = |name: &str| name.rsplit("::").next().unwrap_or_default().to_owned();
-    let wanted_own = own(wanted);
-    names.map(String::as_str).min_by_key(|name| (own(name) != wanted_own, strsim::levenshtein(wanted, name)))
+/// The most similar name. Names with the same last part come first, because a test that was moved keeps that part.
+/// Then the edit distance decides.
+fn find_nearest_name<'a>(wanted: &str, names: impl Iterator<Item = &'a String>) -> Option<&'a str> {
+    let last_part = |name: &str| name.rsplit("::").next().unwrap_or_default().to_owned();
+    let wanted_last_part = last_part(wanted);
+    names
+        .map(String::as_str)
+        .min_by_key(|name| (last_part(name) != wanted_last_part, strsim::levenshtein(wanted, name)))
 }
 
 #[cfg(test)]
@@ -199,15 +207,15 @@ mod tests {
         head.into_iter().chain(rows).collect::<Vec<_>>().join("\n")
     }
 
-    fn ran(account: TestResult) -> Vec<TestEntry> {
+    fn ran(result: TestResult) -> Vec<TestEntry> {
         let package = "fencing".to_owned();
         let binary = "lib".to_owned();
-        vec![TestEntry { package, binary, name: "claim::tests::a_test".to_owned(), account }]
+        vec![TestEntry { package, binary, name: "claim::tests::a_test".to_owned(), result }]
     }
 
     /// The rows that fail, with the reasons.
     fn failed(text: &str, ran: &[TestEntry]) -> Vec<(String, String)> {
-        let failed = check_promises(text, ran).into_iter().filter_map(|test| match test.account {
+        let failed = check_promises(text, ran).into_iter().filter_map(|test| match test.result {
             TestResult::Failed(reason) => Some((test.name, reason)),
             TestResult::Passed | TestResult::Skipped(_) => None,
         });
@@ -217,7 +225,7 @@ mod tests {
     #[test]
     fn a_document_with_every_row_right_passes_and_says_what_is_not_shown() {
         let tests = check_promises(&document(|_, line| Some(line)), &ran(TestResult::Passed));
-        let skipped = tests.iter().filter_map(|test| match &test.account {
+        let skipped = tests.iter().filter_map(|test| match &test.result {
             TestResult::Skipped(reason) => Some((test.name.as_str(), reason.as_str())),
             TestResult::Passed | TestResult::Failed(_) => None,
         });
@@ -225,7 +233,7 @@ mod tests {
             skipped.collect::<Vec<_>>(),
             [("S3", "shown by `cargo xtask prove`: interop faults"), ("S69", "no content, nothing was said")]
         );
-        let passed = tests.iter().filter(|test| test.account == TestResult::Passed).count();
+        let passed = tests.iter().filter(|test| test.result == TestResult::Passed).count();
         assert_eq!((tests.len(), passed), (129, 127));
     }
 
@@ -270,11 +278,11 @@ mod tests {
     #[test]
     fn a_test_that_failed_or_did_not_run_proves_nothing() {
         let text = document(|_, line| Some(line));
-        for (account, reason) in [
+        for (result, reason) in [
             (TestResult::Failed("no".to_owned()), "which failed"),
             (TestResult::Skipped("no root".to_owned()), "which did not run: no root"),
         ] {
-            let failed = failed(&text, &ran(account));
+            let failed = failed(&text, &ran(result));
             assert_eq!(failed.len(), 127, "all but what names no test");
             assert!(failed.iter().all(|(id, why)| why == &format!("{id} names {PROOF}, {reason}")), "{failed:?}");
         }
@@ -284,14 +292,14 @@ mod tests {
     #[test]
     fn a_test_that_moved_is_found_by_its_own_name() {
         let names = ["a::b::c::kept".to_owned(), "fencing::lib::x::other".to_owned()];
-        assert_eq!(nearest("fencing::lib::x::kept", names.iter()), Some("a::b::c::kept"));
-        assert_eq!(nearest("fencing::lib::x::otter", names.iter()), Some("fencing::lib::x::other"));
+        assert_eq!(find_nearest_name("fencing::lib::x::kept", names.iter()), Some("a::b::c::kept"));
+        assert_eq!(find_nearest_name("fencing::lib::x::otter", names.iter()), Some("fencing::lib::x::other"));
     }
 
     #[test]
     fn the_document_has_each_id_once_and_each_row_can_be_read() {
         let text = fs::read_to_string(repository_root().join(DOCUMENT)).unwrap();
-        let rows = read(&text);
+        let rows = read_rows(&text);
         let wrong: Vec<_> = rows.iter().filter_map(|(_, proof)| proof.as_ref().err()).collect();
         assert!(wrong.is_empty(), "{wrong:#?}");
         assert_eq!(rows.into_iter().map(|(id, _)| id).collect::<Vec<_>>(), ids().collect::<Vec<_>>());

@@ -26,11 +26,11 @@ pub(crate) struct TestEntry {
     /// Its path within the program.
     pub(crate) name: String,
     /// The test's result.
-    pub(crate) account: TestResult,
+    pub(crate) result: TestResult,
 }
 
 impl TestEntry {
-    /// The test's full path. A crate's one integration program is not named, because its modules say more.
+    /// The test's full path. The program `integration` is left out of it, because the names of its modules say more.
     pub(crate) fn path(&self) -> String {
         if self.binary == "integration" {
             return format!("{}::{}", self.package, self.name);
@@ -84,7 +84,7 @@ impl SuiteReport {
                 binary: test.binary.clone(),
                 ..ProgramRow::default()
             });
-            match &test.account {
+            match &test.result {
                 TestResult::Passed => row.passed += 1,
                 TestResult::Failed(reason) => {
                     row.failed += 1;
@@ -110,7 +110,7 @@ impl SuiteReport {
         self.rows.iter().map(|row| row.failed).sum()
     }
 
-    /// How many had nothing to do.
+    /// How many could not run here.
     pub(crate) fn skipped(&self) -> u64 {
         self.rows.iter().map(|row| row.skipped).sum()
     }
@@ -122,6 +122,7 @@ impl SuiteReport {
             lines.push(format!("FAILED {}", failure.test));
             lines.extend(excerpt(&failure.reason).into_iter().map(|line| format!("    {line}")));
         }
+
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for remark in &self.not_run {
             // What follows a colon is a detail, which the JSON object has.
@@ -132,16 +133,14 @@ impl SuiteReport {
             let more = if tests.len() > 1 { format!(" and {} more", tests.len() - 1) } else { String::new() };
             lines.push(format!("not run, {reason}: {}{more}", tests[0]));
         }
-        lines.push(self.sum());
+
+        lines.push(self.format_totals());
         lines
     }
 
     /// The report as the result of a verb.
     pub(crate) fn to_outcome(&self) -> TaskOutcome {
-        let outcome = self
-            .lines()
-            .into_iter()
-            .fold(TaskOutcome::default(), TaskOutcome::add_line)
+        let outcome = TaskOutcome::from_lines(self.lines())
             .field("passed", self.passed())
             .field("failed", self.failed())
             .field("skipped", self.skipped())
@@ -152,7 +151,7 @@ impl SuiteReport {
     }
 
     /// `N passed, N failed`, and `, N skipped` if there are any.
-    pub(crate) fn sum(&self) -> String {
+    pub(crate) fn format_totals(&self) -> String {
         let sum = format!("{} passed, {} failed", self.passed(), self.failed());
         if self.skipped() == 0 { sum } else { format!("{sum}, {} skipped", self.skipped()) }
     }
@@ -164,14 +163,21 @@ const EXCERPT_LINES: usize = 160;
 /// The end of a long output, because the failure is printed last. Backtraces are left out, because they would displace its message.
 fn excerpt(output: &str) -> Vec<String> {
     let mut is_in_backtrace = false;
-    let is_shown = |line: &&str| {
-        is_in_backtrace = *line == "stack backtrace:" || is_in_backtrace && line.starts_with("  ");
-        !is_in_backtrace
-    };
-    let lines: Vec<&str> = output.trim().lines().filter(is_shown).collect();
+    let mut lines = Vec::new();
+    for line in output.trim().lines() {
+        is_in_backtrace = line == "stack backtrace:" || (is_in_backtrace && line.starts_with("  "));
+        if !is_in_backtrace {
+            lines.push(line);
+        }
+    }
+
     let left_out = lines.len().saturating_sub(EXCERPT_LINES);
-    let head = (left_out > 0).then(|| format!("({left_out} lines left out)"));
-    head.into_iter().chain(lines.into_iter().skip(left_out).map(str::to_owned)).collect()
+    let mut shown = Vec::new();
+    if left_out > 0 {
+        shown.push(format!("({left_out} lines left out)"));
+    }
+    shown.extend(lines.into_iter().skip(left_out).map(str::to_owned));
+    shown
 }
 
 #[cfg(test)]
@@ -180,11 +186,11 @@ mod tests {
 
     #[test]
     fn the_failures_the_reasons_and_the_sum() {
-        let test = |name: &str, account| TestEntry {
+        let test = |name: &str, result| TestEntry {
             package: "store-zk".to_owned(),
             binary: "contract".to_owned(),
             name: name.to_owned(),
-            account,
+            result,
         };
         let report = SuiteReport::of(&[
             test("real::a", TestResult::Passed),
@@ -202,7 +208,7 @@ mod tests {
                 "2 passed, 1 failed, 1 skipped",
             ]
         );
-        assert_eq!(SuiteReport::default().sum(), "0 passed, 0 failed");
+        assert_eq!(SuiteReport::default().format_totals(), "0 passed, 0 failed");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use super::program::{SCENARIOS, run_program};
 use super::results::{SuiteReport, TestEntry};
 use super::{duties, promises};
-use crate::cargo::{TestBinary, cargo, command, own_program, target_folder, test_binary};
+use crate::cargo::{TestBinary, built_program, cargo, command, parse_test_binary, target_folder};
 use crate::outcome::note;
 use crate::repository_root;
 
@@ -50,7 +50,7 @@ pub(crate) struct TestSuite {
     programs: Vec<TestBinary>,
     output_folder: PathBuf,
     doc_results: OnceCell<Vec<TestEntry>>,
-    turns: Semaphore,
+    program_slots: Semaphore,
 }
 
 impl TestSuite {
@@ -63,15 +63,17 @@ impl TestSuite {
         let mut build = cargo_test(&options);
         build.args(["--no-run", "--message-format=json-render-diagnostics"]);
         let messages = read_output(build).await.context("the tests can't be built")?;
-        let mut programs: Vec<_> = messages.lines().filter_map(test_binary).collect();
+
+        let mut programs: Vec<_> = messages.lines().filter_map(parse_test_binary).collect();
         // Start with the last folders, which are at the top of the dependency graph. Their tests start whole clusters,
         // and should not run alone at the end.
         programs.sort_by(|a, b| (&b.folder, &b.name).cmp(&(&a.folder, &a.name)));
+
         let output_folder = target_folder().join("test-output");
         fs::create_dir_all(&output_folder).with_context(|| format!("{} can't be created", output_folder.display()))?;
         note(format_args!("what the tests print is kept in {}", output_folder.display()));
-        let turns = Semaphore::new(PROGRAMS_AT_ONCE);
-        Ok(Self { options, programs, output_folder, doc_results: OnceCell::new(), turns })
+        let program_slots = Semaphore::new(PROGRAMS_AT_ONCE);
+        Ok(Self { options, programs, output_folder, doc_results: OnceCell::new(), program_slots })
     }
 
     /// Runs the doc tests, or waits for the run that has already begun. They are the only tests that need cargo's lock
@@ -92,21 +94,24 @@ impl TestSuite {
     pub(crate) async fn run(&self) -> anyhow::Result<SuiteReport> {
         // A long run must not fail late for lack of a download. Tests that are chosen by name fetch what they need.
         if self.options.filter.is_none() {
-            let fetched = read_output(own_program("fetch", &["fetch", "zookeeper", "kafka"])).await;
+            let fetched = read_output(built_program("fetch", &["fetch", "zookeeper", "kafka"])).await;
             fetched.context("the tests need a ZooKeeper and Kafka's jars, which can't be had")?;
         }
-        let runs = futures::stream::iter(&self.programs)
-            .map(|it| self.run_tests_of(self.command(it, &["--test-threads", THREADS]), &it.package, &it.name));
+
+        let runs = futures::stream::iter(&self.programs).map(|program| {
+            self.run_tests_of(self.command(program, &["--test-threads", THREADS]), &program.package, &program.name)
+        });
         let runs = runs.buffer_unordered(PROGRAMS_AT_ONCE).try_concat();
-        let (mut tests, documented) = tokio::try_join!(runs, self.finish_doc_tests())?;
-        tests.extend_from_slice(documented);
+        let (mut tests, doc_tests) = tokio::try_join!(runs, self.finish_doc_tests())?;
+        tests.extend_from_slice(doc_tests);
         ensure!(
             !tests.is_empty(),
             "no test matches. If you have copied a name from a report, leave out its first two parts: the crate and the program"
         );
+
         if self.options.scope == SuiteScope::Workspace {
-            tests.extend(promises::account(&repository_root(), &tests));
-            tests.extend(duties::account(&repository_root(), &tests));
+            tests.extend(promises::check_document(&repository_root(), &tests));
+            tests.extend(duties::check_document(&repository_root(), &tests));
         }
         Ok(SuiteReport::of(&tests))
     }
@@ -122,11 +127,13 @@ impl TestSuite {
         choice: &str,
         search_time: Option<Duration>,
     ) -> anyhow::Result<SuiteReport> {
-        let _turn = self.turns.acquire().await?;
+        let _slot = self.program_slots.acquire().await?;
         let mut tests = Vec::new();
-        for program in self.programs.iter().filter(|it| it.name == SCENARIOS) {
+        for program in self.programs.iter().filter(|program| program.name == SCENARIOS) {
             let mut command = self.command(program, &[choice, "--ignored", "--color", "never"]);
-            command.envs(search_time.map(|time| ("EXPLORE_SECONDS", time.as_secs().to_string())));
+            if let Some(time) = search_time {
+                command.env("EXPLORE_SECONDS", time.as_secs().to_string());
+            }
             let output = self.output_folder.join(format!("{}.{SCENARIOS}.{label}", program.package));
             tests.extend(run_program(command, &program.package, SCENARIOS, &output).await?);
         }
@@ -137,18 +144,24 @@ impl TestSuite {
     fn command(&self, program: &TestBinary, arguments: &[&str]) -> Command {
         let mut command = command(&program.file);
         command.args(arguments).current_dir(&program.folder).env("CARGO_MANIFEST_DIR", &program.folder);
-        command.envs(self.options.frozen_tree.then_some(("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true")));
+        if self.options.frozen_tree {
+            command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true");
+        }
         command
     }
 
     async fn run_tests_of(&self, mut command: Command, package: &str, binary: &str) -> anyhow::Result<Vec<TestEntry>> {
         command.args(&self.options.filter);
-        let _turn = self.turns.acquire().await?;
+        let _slot = self.program_slots.acquire().await?;
         let started = Instant::now();
         let output = self.output_folder.join(format!("{package}.{binary}"));
         let tests = run_program(command, package, binary, &output).await?;
         if !tests.is_empty() {
-            note(format_args!("{package} {binary}: {} in {:.1?}", SuiteReport::of(&tests).sum(), started.elapsed()));
+            note(format_args!(
+                "{package} {binary}: {} in {:.1?}",
+                SuiteReport::of(&tests).format_totals(),
+                started.elapsed()
+            ));
         }
         Ok(tests)
     }
@@ -162,7 +175,9 @@ fn cargo_test(options: &SuiteOptions) -> Command {
         SuiteScope::OptimizedScenarios => &["--workspace", "--test", SCENARIOS, "--profile", "optimized"],
     };
     cargo.args(["test", "--all-features"]).args(choice);
-    cargo.args(options.frozen_tree.then_some("--locked"));
+    if options.frozen_tree {
+        cargo.arg("--locked");
+    }
     cargo
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct ExploreArgs {
 /// How long a search takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SearchLength {
-    /// It goes on for as long as it is told.
+    /// It runs for as long as it is given.
     Open,
     /// It runs to its end, which takes about this many minutes on two cores.
     Fixed(u32),
@@ -65,6 +65,7 @@ pub(crate) async fn run(args: ExploreArgs) -> anyhow::Result<TaskOutcome> {
     let filter = args.filter.unwrap_or_default();
     let chosen = Vec::from_iter(SEARCHES.into_iter().filter(|(name, _)| name.contains(&filter)));
     ensure!(!chosen.is_empty(), "no search matches: choose from {}", SEARCHES.map(|(name, _)| name).join(", "));
+
     let mut rows = Vec::new();
     for (search, share) in divide_budget(&chosen, args.minutes) {
         let (result, detail) = match share {
@@ -85,21 +86,23 @@ pub(crate) async fn run(args: ExploreArgs) -> anyhow::Result<TaskOutcome> {
 /// are any. Those share the rest.
 fn divide_budget(searches: &[(&'static str, SearchLength)], budget_minutes: u32) -> Vec<(&'static str, TimeShare)> {
     let open_count = searches.iter().map(|(_, length)| u32::from(*length == SearchLength::Open)).sum::<u32>();
+
     let reserved = if open_count > 0 { budget_minutes.div_ceil(2) } else { 0 };
-    let mut left = budget_minutes;
+    let mut minutes_left = budget_minutes;
     let mut fitting = Vec::new();
     for (name, length) in searches {
         if let SearchLength::Fixed(minutes) = length
-            && reserved + minutes <= left
+            && reserved + minutes <= minutes_left
         {
-            left -= minutes;
+            minutes_left -= minutes;
             fitting.push(name);
         }
     }
+
     let mut shares = Vec::new();
     for (name, length) in searches {
         let share = match *length {
-            SearchLength::Open => TimeShare::Granted(Duration::from_mins(left.into()) / open_count),
+            SearchLength::Open => TimeShare::Granted(Duration::from_mins(minutes_left.into()) / open_count),
             SearchLength::Fixed(minutes) if fitting.contains(&name) => {
                 TimeShare::Granted(Duration::from_mins(minutes.into()))
             }
@@ -110,13 +113,17 @@ fn divide_budget(searches: &[(&'static str, SearchLength)], budget_minutes: u32)
     shares
 }
 
+/// Runs one search for about this long, and prints its report.
+///
 /// # Errors
-/// It has found something, or could not run.
+/// The search has found something, or could not run.
 async fn run_search(search: &str, time: Duration) -> anyhow::Result<()> {
     note(format_args!("== {search}, for about {} s", time.as_secs()));
     let outcome =
         if search == FUZZERS { fuzz::run_all_within(time).await? } else { run_scenarios(search, time).await? };
-    outcome.lines.iter().for_each(note);
+    for line in &outcome.lines {
+        note(line);
+    }
     match outcome.failure {
         Some(failure) => Err(anyhow::Error::msg(failure)),
         None => Ok(()),
@@ -132,8 +139,8 @@ async fn run_scenarios(search: &str, time: Duration) -> anyhow::Result<TaskOutco
 fn report(rows: &[SearchRow]) -> TaskOutcome {
     let mut table = vec![["search", "result", ""].map(str::to_owned)];
     table.extend(rows.iter().map(|row| [row.search.to_owned(), row.result.to_owned(), row.detail.clone()]));
-    let outcome = columns(&table, 3).into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line);
-    let outcome = outcome.field("searches", rows);
+    let outcome = TaskOutcome::from_lines(columns(&table, 3)).field("searches", rows);
+
     let failed = Vec::from_iter(rows.iter().filter(|row| row.result == FAILED).map(|row| row.search));
     if !failed.is_empty() {
         return outcome.failed(format!("failed: {}", failed.join(", ")));

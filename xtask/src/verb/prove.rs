@@ -44,6 +44,7 @@ pub(crate) struct ProveArgs {
 pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
     let version = cargo().args(["nextest", "--version"]).output().context("cargo can't be run")?;
     ensure!(version.status.success(), "cargo-nextest is not installed: run `cargo install --locked cargo-nextest`");
+
     let mut nextest = build_nextest_command(args);
     if args.record {
         nextest.env("PROVE_COMMIT", find_commit_of_code(&repository_root())?);
@@ -51,6 +52,7 @@ pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
     if !args.list && !args.unoptimized {
         nextest.env("PROVE_PROGRAM", build_shipped_program()?);
     }
+
     let status = nextest.status().context("cargo-nextest can't be run")?;
     ensure!(status.success(), "the proof has failed: see above");
     Ok(TaskOutcome::default())
@@ -82,8 +84,8 @@ fn build_nextest_command(args: &ProveArgs) -> Command {
     nextest
 }
 
-/// The files that scenarios run, as git takes them. Pages are left out, or committing the results would make them stale.
-/// So are the folders of integration tests, which no scenario runs.
+/// The files that scenarios run, as git pathspecs. Documents are left out, because otherwise committing the results
+/// would make them stale. The folders of integration tests are left out too, because no scenario runs them.
 const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!.github :!xtask :!*/tests/*/*";
 
 /// The last commit that changed one of [`TESTED_FILES`].

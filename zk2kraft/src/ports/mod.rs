@@ -39,10 +39,12 @@ impl<'a> MachinePorts<'a> {
         if self.setup.file.restarts_by_operator {
             OperatorTasks::remove_files(&self.setup.folder)?;
         }
+
         let failure = match run.await {
             Err(failure) if failure.exit() == ExitStatus::AwaitsOperator => failure,
             result => return result,
         };
+
         let tasks = self.servers.tasks.hand_out(&self.setup.folder)?;
         for task in &tasks {
             self.shell.print_line("");
@@ -58,6 +60,7 @@ impl<'a> MachinePorts<'a> {
     /// Begins a rollout, which accepts the findings that the setup accepts.
     pub(crate) fn begin(&self, mut options: RolloutOptions) -> Rollout<'_> {
         options.restarts.accepted.clone_from(&self.setup.file.accept);
+
         let brokers = &self.setup.file.brokers;
         let release = match &self.setup.file.statefulset {
             Some(statefulset) => &statefulset.image,

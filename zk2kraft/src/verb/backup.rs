@@ -30,23 +30,27 @@ pub struct BackupArgs {
 pub(crate) async fn run(args: BackupArgs, shell: &Shell) -> VerbResult {
     let output = OutputTarget::begin_new(&args.to, shell)?;
     let zookeeper = open_zookeeper(&args.zookeeper, shell).await?;
-    let (mut backup, moved) = backup::read_until_stable(&zookeeper).await?;
+    let (mut backup, changed_paths) = backup::read_until_stable(&zookeeper).await?;
     if args.without_secrets {
         backup = backup.without_secrets();
     }
+
     let mut outcome = VerbOutcome::done();
-    if !moved.is_empty() {
+    if !changed_paths.is_empty() {
         outcome = outcome.add_line(format!(
             "{} znodes kept changing while they were read, so the backup may have them as of different moments:",
-            moved.len()
+            changed_paths.len()
         ));
-        outcome = moved.iter().take(SHOWN_MAX).fold(outcome, |outcome, path| outcome.add_line(format!("  {path}")));
+        for path in changed_paths.iter().take(SHOWN_MAX) {
+            outcome = outcome.add_line(format!("  {path}"));
+        }
     }
+
     let place = zookeeper.connector.describe();
     let outcome = outcome
         .add_line(format!("backed up {} znodes of {place}; the backup is {output}", backup.znodes.len()))
         .field("znodes", backup.znodes.len())
-        .field("changed_meanwhile", moved)
+        .field("changed_meanwhile", changed_paths)
         .field("file", args.to.display().to_string());
     output.write(&backup.to_text(), outcome, shell)
 }

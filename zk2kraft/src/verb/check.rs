@@ -66,6 +66,7 @@ fn explain_code(asked: &str) -> VerbResult {
             Failure::usage(format!("there is no finding {asked}")).next(format!("the codes are {}", codes.join(", ")))
         );
     };
+
     let name = code.name();
     let severity = code.severity().name();
     let meaning = code.meaning();
@@ -93,6 +94,7 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
         broker_client_config: args.broker_client_config.clone(),
         accepted: args.accept.with_file(None),
     };
+
     if args.from.is_none()
         && !args.zookeeper.is_named()
         && let Some(setup) = MigrationSetup::find()?.map(|setup| args.accept.add_to(setup))
@@ -108,6 +110,7 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
             survey.require_brokers_in_kraft_mode()?;
             return Ok(describe_remains(&find_remains(&setup).await?));
         }
+
         request.zookeeper = ZooKeeperSource::of_setup(&setup).await?;
         request.setup = Some(setup.clone());
     }
@@ -125,39 +128,39 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         print_notes(&settings, shell);
     }
 
-    let examined = check_cluster(request).await?;
-    let checked = CheckSummary::of(&examined);
-    let cluster = &examined.cluster;
+    let results = check_cluster(request).await?;
+    let check_summary = CheckSummary::of(&results);
+    let cluster = &results.cluster;
     let clients = ClientInventory::of(&cluster.facts);
 
-    let mut lines = examined.changes.clone();
+    let mut lines = results.changes.clone();
     lines.extend(format_inventory(&clients));
-    lines.extend_from_slice(&checked.lines);
-    lines.extend(save_remedies(&examined.findings));
+    lines.extend_from_slice(&check_summary.lines);
+    lines.extend(save_remedies(&results.findings));
     for line in lines {
         shell.print_line(line);
     }
-    if checked.notes > 0 {
+    if check_summary.notes > 0 {
         let place = if output.is_some() { "see the plan" } else { "--plan FILE writes a page with all findings" };
-        shell.print_line(format_args!("{} for information only: {place}", counted(checked.notes, "note")));
+        shell.print_line(format_args!("{} for information only: {place}", counted(check_summary.notes, "note")));
     }
 
     let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
-        .field("blockers", checked.blockers)
+        .field("blockers", check_summary.blockers)
         .field("unasked_brokers", cluster.facts.brokers.query_failures.len())
-        .field("findings", &examined.findings)
+        .field("findings", &results.findings)
         .field("clients", &clients)
-        .field("changes", &examined.changes)
-        .field("deferred", &examined.deferred);
+        .field("changes", &results.changes)
+        .field("deferred", &results.deferred);
 
     if let Some(output) = output {
         let options =
             PlanOptions { name: args.name.clone(), at_once: args.at_once, restart_minutes: args.restart_minutes };
-        let mut report = MigrationReport::of_check(request, &examined, &options);
-        if args.rehearse.unwrap_or(!examined.is_large()) && checked.blockers == 0 {
-            report.rehearsal = rehearse(&examined, shell).await?;
+        let mut report = MigrationReport::of_check(request, &results, &options);
+        if args.rehearse.unwrap_or(!results.is_large()) && check_summary.blockers == 0 {
+            report.rehearsal = rehearse(&results, shell).await?;
         }
 
         let written = format!("the plan is {output}");
@@ -165,32 +168,31 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         if let Some(rehearsal) = &report.rehearsal {
             rehearsal.refuse_differences()?;
             shell.print_line("the migration and the way back were rehearsed on a copy in memory, and nothing was lost");
-        } else if checked.blockers == 0 {
+        } else if check_summary.blockers == 0 {
             shell.print_line("the migration was not rehearsed: --rehearse true does that");
         }
         shell.print_line(written);
         outcome = outcome.field("plan", &report.plan).field("rehearsal", &report.rehearsal);
     }
 
-    if let Err(failure) = checked.refuse_blockers() {
+    if let Err(failure) = check_summary.refuse_blockers() {
         return Err(failure.fields(outcome.into_fields().unwrap_or_default()));
     }
-    let next = match has_setup {
-        true => "next: zk2kraft migrate --trial; or without --trial, when you are ready to migrate",
-        false => {
-            "no host was inspected, and there was no search for clients that Kafka 4 refuses: after `zk2kraft init`, `check` does both"
-        }
+    let next = if has_setup {
+        "next: zk2kraft migrate --trial; or without --trial, when you are ready to migrate"
+    } else {
+        "no host was inspected, and there was no search for clients that Kafka 4 refuses: after `zk2kraft init`, `check` does both"
     };
-    Ok(outcome.add_line(checked.summary).add_line(next))
+    Ok(outcome.add_line(check_summary.summary).add_line(next))
 }
 
 /// Rehearses the migration in memory; `None` if the metadata can't be copied.
-async fn rehearse(examined: &CheckResults, shell: &Shell) -> Result<Option<RehearsalReport>, Failure> {
-    if examined.cluster.facts.image.is_none() {
+async fn rehearse(results: &CheckResults, shell: &Shell) -> Result<Option<RehearsalReport>, Failure> {
+    if results.cluster.facts.image.is_none() {
         return Ok(None);
     }
     shell.print_line("A rehearsal on a copy in memory, which does not touch the cluster:");
-    rehearse_checked(examined, &|act: &ActReport| shell.print_line(act.line())).await.map(Some)
+    rehearse_checked(results, &|act: &ActReport| shell.print_line(act.line())).await.map(Some)
 }
 
 fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
@@ -206,11 +208,15 @@ fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
             "your own scripts, paths in dynamic configs, and all machines but those of the brokers in zk2kraft.toml";
         lines.extend(describe_search("the old release", search, step, blind_spot));
     }
-    let outcome = VerbOutcome::done()
+
+    let mut outcome = VerbOutcome::done()
         .field("zookeeper", &remains.zookeeper)
         .field("old_release", &remains.old_release)
         .field("warnings", &remains.warnings);
-    lines.into_iter().fold(outcome, VerbOutcome::add_line)
+    for line in lines {
+        outcome = outcome.add_line(line);
+    }
+    outcome
 }
 
 /// Describes the search for what still needs `subject`. `step` is the advice if something does, and `blind_spot` names

@@ -15,14 +15,14 @@ pub struct ConnectArgs {
 }
 
 async fn open(data_dir: &Path) -> Result<UnixStream, Failure> {
-    let there = data_dir.display();
+    let dir_name = data_dir.display();
     data_dir.join("meta.properties").try_exists().map_err(|error| {
-        Failure::failed(format!("can't access {there}"))
+        Failure::failed(format!("can't access {dir_name}"))
             .because(&error)
             .next("run this as the controller's user or as root: see `reach` in zk2kraft.toml")
     })?;
     control_protocol::connect(data_dir).await?.ok_or_else(|| {
-        Failure::failed(format!("no controller runs in {there}"))
+        Failure::failed(format!("no controller runs in {dir_name}"))
             .next("`zk2kraft migrate` starts those of zk2kraft.toml")
     })
 }
@@ -45,6 +45,7 @@ pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
             return Err(Failure::failed(what));
         }
     };
+
     let (mut answers, mut requests) = stream.into_split();
     tokio::select! {
         ended = copy(&mut answers, &mut output) => ended.map_err(lost)?,

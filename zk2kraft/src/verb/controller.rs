@@ -30,11 +30,9 @@ const ASKED_FOR_ROLLBACK: &str =
 const GO_ON: &str = "to continue, run the same command again";
 
 /// What to do after a rollback.
-fn after_rollback(config: &ControllerConfig) -> String {
-    let next = match config.quorum.relays.is_empty() {
-        false => "run the same command again",
-        true => "set log.dirs to a new directory",
-    };
+fn advise_after_rollback(config: &ControllerConfig) -> String {
+    let next =
+        if config.quorum.relays.is_empty() { "set log.dirs to a new directory" } else { "run the same command again" };
     format!("the brokers have their own controller again; to try again, {next}")
 }
 
@@ -90,12 +88,12 @@ pub(crate) async fn run(
         let config = options.config.clone();
         let controller = Controller::run(attach_terminal(options, &interrupt, shell)).await?;
 
-        let followed = run_until_stopped(&args, &config, &controller, &interrupt, shell).await;
+        let follow_end = run_until_stopped(&args, &config, &controller, &interrupt, shell).await;
         let (last_status, stopped) = controller.stop_with_status().await;
-        let followed = followed.map_err(|failure| with_status(failure, &last_status))?;
+        let follow_end = follow_end.map_err(|failure| with_status(failure, &last_status))?;
         stopped?;
-        if followed != FollowEnd::Ended(ControllerEnd::TrialOver) || args.until.is_some() {
-            return build_final_outcome(&args, &config, followed, &last_status);
+        if follow_end != FollowEnd::Ended(ControllerEnd::TrialOver) || args.until.is_some() {
+            return build_final_outcome(&args, &config, follow_end, &last_status);
         }
         shell.print_line("the trial is over, and the brokers have their own controller again; waiting with a new log");
     }
@@ -119,17 +117,19 @@ async fn run_until_stopped(
     shell: &Shell,
 ) -> Result<FollowEnd, Failure> {
     let topics = controller.topics_at_start();
-    let first = follow(controller, FollowGoal::DualWrite, topics, interrupt, shell).await?;
-    if first == FollowEnd::Reached {
+    let first_end = follow(controller, FollowGoal::DualWrite, topics, interrupt, shell).await?;
+    if first_end == FollowEnd::Reached {
         for line in manifest(&controller.read_status().await) {
             shell.print_line(line);
         }
     }
-    let is_over = matches!(first, FollowEnd::Interrupted | FollowEnd::Ended(_));
+
+    let is_over = matches!(first_end, FollowEnd::Interrupted | FollowEnd::Ended(_));
     if is_over || args.until.is_some() {
-        return Ok(first);
+        return Ok(first_end);
     }
-    if first == FollowEnd::Finalized {
+
+    if first_end == FollowEnd::Finalized {
         shell.print_line("finalized: this is an ordinary KRaft controller now; Ctrl-C stops it");
         return follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await;
     }
@@ -143,35 +143,35 @@ async fn run_until_stopped(
 fn build_final_outcome(
     args: &ControllerArgs,
     config: &ControllerConfig,
-    followed: FollowEnd,
-    last: &StatusReport,
+    follow_end: FollowEnd,
+    status: &StatusReport,
 ) -> VerbResult {
-    if matches!(followed, FollowEnd::Ended(ControllerEnd::RolledBack | ControllerEnd::TrialOver)) {
-        return rolled_back(args, config, last);
+    if matches!(follow_end, FollowEnd::Ended(ControllerEnd::RolledBack | ControllerEnd::TrialOver)) {
+        return conclude_rollback(args, config, status);
     }
-    if followed == FollowEnd::Ended(ControllerEnd::HandedOver) {
-        return Ok(handed_over(config, last));
+    if follow_end == FollowEnd::Ended(ControllerEnd::HandedOver) {
+        return Ok(conclude_hand_over(config, status));
     }
-    if followed == FollowEnd::Interrupted && args.until.is_some() {
+    if follow_end == FollowEnd::Interrupted && args.until.is_some() {
         let failure = Failure::failed("stopped before DUAL_WRITE was reached").why("it was interrupted");
-        return Err(with_status(failure.next(GO_ON), last));
+        return Err(with_status(failure.next(GO_ON), status));
     }
-    if followed == FollowEnd::Finalized {
+    if follow_end == FollowEnd::Finalized {
         let failure = Failure::blocked("DUAL_WRITE can no longer be reached")
             .why("the migration is finalized: ZooKeeper is no longer written to, whatever the configuration says")
             .next("leave out --until to run it as an ordinary KRaft controller");
-        return Err(with_status(failure, last));
+        return Err(with_status(failure, status));
     }
 
-    let summary = match followed {
-        FollowEnd::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
+    let summary = match follow_end {
+        FollowEnd::Reached => format!("{}, and {}", name_state(status), describe_completeness(status)),
         FollowEnd::Interrupted | FollowEnd::Finalized | FollowEnd::Ended(_) => {
-            format!("stopped in {}", name_state(last))
+            format!("stopped in {}", name_state(status))
         }
     };
     let outcome = VerbOutcome::done().add_line(summary).add_line(GO_ON);
-    let outcome = if last.taking_over { outcome.add_line(TAKEOVER_UNFINISHED) } else { outcome };
-    Ok(outcome.fields(fields(last)))
+    let outcome = if status.taking_over { outcome.add_line(TAKEOVER_UNFINISHED) } else { outcome };
+    Ok(outcome.fields(list_status_fields(status)))
 }
 
 /// The warning for a controller that is stopped during a takeover, because only running controllers give the role back.
@@ -179,19 +179,20 @@ const TAKEOVER_UNFINISHED: &str = "warning: a takeover or a trial is under way, 
     role back. Without a majority of these controllers the brokers may have no controller: start them again, and they \
     finish it; then `zk2kraft rollback` gives the role back at once";
 
-/// The end after a rollback, which is a failure with --until, because dual-write can no longer be reached.
-fn rolled_back(args: &ControllerArgs, config: &ControllerConfig, last: &StatusReport) -> VerbResult {
+/// The verb's result after a rollback. With `--until` it is a failure, because dual-write can no longer be reached.
+fn conclude_rollback(args: &ControllerArgs, config: &ControllerConfig, status: &StatusReport) -> VerbResult {
     if args.until.is_some() {
         let failure = Failure::blocked("the migration was rolled back").why(ASKED_FOR_ROLLBACK);
-        return Err(with_status(failure.next(after_rollback(config)), last));
+        return Err(with_status(failure.next(advise_after_rollback(config)), status));
     }
-    let outcome =
-        VerbOutcome::done().add_line(format!("rolled back, in {}", name_state(last))).add_line(after_rollback(config));
+    let outcome = VerbOutcome::done()
+        .add_line(format!("rolled back, in {}", name_state(status)))
+        .add_line(advise_after_rollback(config));
     let outcome = outcome.field(ROLLED_BACK, true);
-    Ok(outcome.fields(fields(last)))
+    Ok(outcome.fields(list_status_fields(status)))
 }
 
-fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbOutcome {
+fn conclude_hand_over(config: &ControllerConfig, status: &StatusReport) -> VerbOutcome {
     let outcome = VerbOutcome::done()
         .add_line("handed over: this controller is done")
         .add_line(format!(
@@ -199,16 +200,16 @@ fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbOutcome {
             config.data_dir.join(KAFKA_PROPERTIES).display()
         ))
         .field(HANDED_OVER, true);
-    outcome.fields(fields(last))
+    outcome.fields(list_status_fields(status))
 }
 
-fn with_status(failure: Failure, last: &StatusReport) -> Failure {
-    failure.fields(fields(last))
+fn with_status(failure: Failure, status: &StatusReport) -> Failure {
+    failure.fields(list_status_fields(status))
 }
 
 /// The fields of the verb's object: those of `status`, and the memory that this process used.
-fn fields(last: &StatusReport) -> Vec<(String, Value)> {
-    let mut fields = terminal::fields_of(last);
+fn list_status_fields(status: &StatusReport) -> Vec<(String, Value)> {
+    let mut fields = terminal::fields_of(status);
     fields.push(("peak_resident_bytes".to_owned(), peak_resident_bytes().into()));
     fields
 }

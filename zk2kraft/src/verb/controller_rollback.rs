@@ -58,11 +58,12 @@ async fn give_role_back(
     if let Some(report) = ask(path, &request, |_| {}).await? {
         return Ok(report);
     }
+
     let mut options = directory::build_options(&args.zookeeper, path, shell)?;
     options.interceptor = interceptor;
     let Some(data_dir) = DataDir::read(path)? else {
-        let seen = inspect_cluster(options.connector.as_ref()).await?;
-        return check_nothing_to_roll_back(&options, &seen.cluster_id, path).await;
+        let cluster = inspect_cluster(options.connector.as_ref()).await?;
+        return check_nothing_to_roll_back(&options, &cluster.cluster_id, path).await;
     };
     let order = RollbackOrder { dry_run, election_max: Duration::from_secs(election_seconds), despite_brokers };
     AuditLog::of(path).record_around(Some(operator()), &request, roll_back_on_disk(options, data_dir, order)).await
@@ -86,40 +87,49 @@ fn format_recheck_command(path: &Path, zookeeper: &ZooKeeperArgs, report: &Rollb
 fn conclude(report: &RollbackReport, recheck_command: &str, shell: &Shell) -> VerbResult {
     let fields = terminal::fields_of(report);
     if report.troubles.is_empty() {
-        let outcome = describe_rollback(report)
-            .into_iter()
-            .fold(VerbOutcome::done(), VerbOutcome::add_line)
-            .add_line(summarize(report));
-        return Ok(outcome.fields(fields));
+        let mut outcome = VerbOutcome::done();
+        for line in describe_rollback(report) {
+            outcome = outcome.add_line(line);
+        }
+        return Ok(outcome.add_line(summarize(report)).fields(fields));
     }
+
     for line in describe_rollback(report) {
         shell.print_line(line);
     }
     let failure = Failure::failed("the controller role was given back, but the cluster is not healthy")
         .whys(report.troubles.clone());
-    let first = match report.elected {
+    let first_step = match report.elected {
         None => "start a broker in ZooKeeper mode, or restart one: it is elected when it registers",
         Some(_) => {
             "start each broker that is down, and give the controller time to start: it logs `Ready to serve as the new controller`"
         }
     };
-    let failure = failure.next(first).next(format!("then check again: {recheck_command}"));
+    let failure = failure.next(first_step).next(format!("then check again: {recheck_command}"));
     Err(failure.fields(fields))
 }
 
 fn summarize(report: &RollbackReport) -> String {
-    match (report.dry_run, report.rolled_back, report.wrote) {
-        (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
-        (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),
-        (false, true, true) => format!("rolled back; {RETRY_HINT}"),
-        (false, true, false) if report.start_state == RollbackStartState::NothingTaken && report.data_dir.is_none() => {
-            format!("there was nothing to roll back; {RETRY_HINT}")
-        }
-        (false, true, false) if report.start_state == RollbackStartState::NothingTaken => {
-            format!("there was nothing to roll back, and the data directory is sealed; {RETRY_HINT}")
-        }
-        (false, true, false) => format!("already rolled back; {RETRY_HINT}"),
-        (false, false, _) => "there is nothing to roll back: ZooKeeper holds no trace of a migration".to_owned(),
+    if report.dry_run {
+        let summary = if report.rolled_back {
+            "already rolled back: nothing is left to do"
+        } else {
+            "this is the plan; nothing was written to ZooKeeper"
+        };
+        return summary.to_owned();
+    }
+    if !report.rolled_back {
+        return "there is nothing to roll back: ZooKeeper holds no trace of a migration".to_owned();
+    }
+
+    if report.wrote {
+        format!("rolled back; {RETRY_HINT}")
+    } else if report.start_state != RollbackStartState::NothingTaken {
+        format!("already rolled back; {RETRY_HINT}")
+    } else if report.data_dir.is_some() {
+        format!("there was nothing to roll back, and the data directory is sealed; {RETRY_HINT}")
+    } else {
+        format!("there was nothing to roll back; {RETRY_HINT}")
     }
 }
 

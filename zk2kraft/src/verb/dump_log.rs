@@ -23,15 +23,16 @@ pub struct DumpLogArgs {
 pub(crate) async fn run(args: DumpLogArgs, shell: &Shell) -> VerbResult {
     // If a controller is running, an incomplete last batch is not damage. That is checked before the log is read,
     // because the controller may stop in between.
-    let held = is_held(&args.path).await;
+    let is_controller_running = is_held(&args.path).await;
     let dumping = move || {
         let mut out = BufWriter::new(io::stdout().lock());
-        let dumped = dump_log(&args.path, args.show_secrets, held, &mut out);
+        let dumped = dump_log(&args.path, args.show_secrets, is_controller_running, &mut out);
         // A failure to flush is ignored, because the pipe may be closed.
         drop(out.flush());
         dumped
     };
     let summary = run_blocking("the log was not dumped", dumping).await?;
+
     for file in &summary.files_being_written {
         shell.note(format_args!("{} is being written: its last batch is still incomplete", file.display()));
     }

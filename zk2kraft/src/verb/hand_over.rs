@@ -66,10 +66,12 @@ async fn wait_for_kafka(args: &HandOverArgs, within: Duration, shell: &Shell) ->
         return Err(Failure::blocked(format!("{} was not handed over", path.display()))
             .next_by(OperatorAction::HandOver, "hand the log over first"));
     }
+
     shell.note("waiting for Kafka's controllers: start those that don't run yet, here with");
     shell.note(format_args!("  bin/kafka-server-start.sh {}", path.join(KAFKA_PROPERTIES).display()));
     let listener = args.broker_client_config.as_deref().and_then(read_inter_broker_listener);
     let found = confirm_hand_over(path, &security, listener.as_deref(), within).await?;
+
     let HandOverOutcome { leader, epoch, led_after_seconds, partitions, partitions_online } = &found;
     Ok(VerbOutcome::done()
         .add_line(format!("Kafka's controller {leader} leads in epoch {epoch}, after {led_after_seconds:.1} s"))
@@ -96,6 +98,7 @@ async fn undo(path: &Path) -> VerbResult {
             .why("it was left behind, or nothing was handed over at all")
             .next("start its controller as before; if it exits because it only then learns of the hand-over, run this again"));
     }
+
     let is_taken_back = HandOverRecord::take_back(path)?;
     let result = if is_taken_back { "taken back" } else { "was not handed over" };
     Ok(VerbOutcome::done()

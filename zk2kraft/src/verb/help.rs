@@ -69,7 +69,7 @@ const EVERYDAY_FLAGS: [(&str, &[(&str, &str)]); 5] = [
     ("rollback", &[("dry-run", "Print the plan, and change nothing"), ("yes", "Don't ask for confirmation"), ACCEPT]),
 ];
 
-/// Where to read on.
+/// The sentence that says where the documents are.
 pub(super) const DOCUMENTS: &str = "Pages such as docs/tutorial.md are in /usr/share/doc/zk2kraft, in share/doc of the archive, and in the repository.";
 
 /// The words that name each verb, and its example, in order.
@@ -102,6 +102,7 @@ fn shorten_help(verb: Command, example: &str) -> Command {
     let Some((_, everyday)) = EVERYDAY_FLAGS.iter().find(|(name, _)| *name == verb.get_name()) else {
         return verb.after_help(example.to_owned());
     };
+
     let shorten = |flag: Arg| match everyday.iter().enumerate().find(|(_, (name, _))| flag.get_long() == Some(name)) {
         Some((place, (_, brief))) => {
             let whole = flag.get_help().cloned().unwrap_or_default();
@@ -109,6 +110,7 @@ fn shorten_help(verb: Command, example: &str) -> Command {
         }
         None => flag.hide_short_help(true).display_order(everyday.len()),
     };
+
     verb.mut_args(shorten)
         .disable_help_flag(true)
         .arg(Arg::new("help").short('h').long("help").action(ArgAction::HelpShort).hide(true))
@@ -117,11 +119,14 @@ fn shorten_help(verb: Command, example: &str) -> Command {
         .after_long_help(example.to_owned())
 }
 
-/// Adds the examples, and where to read on.
+/// Adds the examples, and the sentence that says where the documents are.
 pub(super) fn with_examples(command: Command) -> Command {
     let template = format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{{all-args}}{{after-help}}\n{DOCUMENTS}");
-    let command = command.help_template(template).disable_help_subcommand(true);
-    examples().fold(command, |command, (words, example)| with_example(command, &words, &example))
+    let mut command = command.help_template(template).disable_help_subcommand(true);
+    for (words, example) in examples() {
+        command = with_example(command, &words, &example);
+    }
+    command
 }
 
 #[cfg(test)]

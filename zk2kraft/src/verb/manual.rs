@@ -4,7 +4,7 @@
 use std::io::{self, Write as _};
 
 use clap::Command;
-use clap_complete::Shell as Kind;
+use clap_complete::Shell as ShellKind;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 use diagnostics::Failure;
@@ -20,7 +20,7 @@ const NAME: &str = "zk2kraft";
 #[derive(clap::Args)]
 pub struct CompletionsArgs {
     /// The shell to print completions for
-    shell: Kind,
+    shell: ShellKind,
 }
 
 /// The command line without its hidden verbs, which the generators would offer like any other.
@@ -56,6 +56,7 @@ fn render_page() -> io::Result<Vec<u8>> {
     page.render_name_section(&mut text)?;
     page.render_synopsis_section(&mut text)?;
     page.render_options_section(&mut text)?;
+
     for ((words, verb), (_, example)) in all_verbs(&command).zip(examples()) {
         let about = verb.get_about().cloned().unwrap_or_default();
         section(&format!("{NAME} {}", words.join(" ")), &format!("{about}. For example:"))
@@ -66,6 +67,7 @@ fn render_page() -> io::Result<Vec<u8>> {
         Man::new(verb.clone()).render_options_section(&mut options)?;
         text.extend(String::from_utf8_lossy(&options).replace("\n.SH ", "\n.SS ").bytes());
     }
+
     section("exit status", &command.get_after_help().cloned().unwrap_or_default().to_string()).to_writer(&mut text)?;
     section("see also", DOCUMENTS).to_writer(&mut text)?;
     Ok(text)
@@ -96,7 +98,7 @@ mod tests {
 
     #[test]
     fn only_the_shown_verbs_are_completed() {
-        for shell in [Kind::Bash, Kind::Zsh, Kind::Fish] {
+        for shell in [ShellKind::Bash, ShellKind::Zsh, ShellKind::Fish] {
             let mut text = Vec::new();
             let mut command = build_shown_command_line();
             clap_complete::generate(shell, &mut command, NAME, &mut text);

@@ -79,10 +79,12 @@ pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
         cancels_rollback: args.cancel_rollback,
         ..args.restarts.into_options()
     });
+
     if args.dry_run {
         rollout.check_next_stage().await?;
         return Ok(VerbOutcome::done().add_line("this was a dry run: nothing was changed").field("dry_run", true));
     }
+
     let survey = ports.attend(rollout.migrate(args.until)).await?;
     Ok(VerbOutcome::done()
         .field("stage", survey.stage())

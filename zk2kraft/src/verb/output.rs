@@ -14,7 +14,7 @@ const STDOUT: &str = "-";
 /// A place to write to. It is opened before the work, so that a typo in its path does not cost the operator minutes of
 /// work.
 pub(super) struct OutputTarget<'a> {
-    named: &'a Path,
+    path: &'a Path,
     /// None for standard output.
     file: Option<PrivateFile>,
 }
@@ -43,13 +43,14 @@ impl<'a> OutputTarget<'a> {
                 let failure = Failure::unwritten(to)(error);
                 if is_invalid_path { failure.next("`-` stands for standard output") } else { failure }
             })?;
-            return Ok(Self { named: to, file: Some(file) });
+            return Ok(Self { path: to, file: Some(file) });
         }
+
         if shell.json() {
             return Err(Failure::usage("standard output can't take both the file and the output of --json")
                 .next("name a file in place of `-`, or leave out --json"));
         }
-        Ok(Self { named: to, file: None })
+        Ok(Self { path: to, file: None })
     }
 
     /// Writes `text`. If it goes to standard output, the lines of `outcome` go to stderr.
@@ -67,7 +68,7 @@ impl<'a> OutputTarget<'a> {
             }
             return Ok(VerbOutcome::done());
         };
-        file.finish(text.as_bytes()).map_err(Failure::unwritten(self.named))?;
+        file.finish(text.as_bytes()).map_err(Failure::unwritten(self.path))?;
         Ok(outcome)
     }
 }
@@ -76,7 +77,7 @@ impl<'a> OutputTarget<'a> {
 impl fmt::Display for OutputTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.file {
-            Some(_) => write!(f, "in {}", self.named.display()),
+            Some(_) => write!(f, "in {}", self.path.display()),
             None => f.write_str("on standard output"),
         }
     }

@@ -46,7 +46,7 @@ pub(crate) async fn run(args: RestoreArgs, shell: &Shell) -> VerbResult {
 /// Describes a plan: what was written or, in a dry run, what would be.
 fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
     let RestorePlan { ops, warnings, left } = plan;
-    let written: Vec<_> = ops.iter().map(described).collect();
+    let written: Vec<_> = ops.iter().map(describe_write).collect();
 
     let mut outcome = VerbOutcome::done();
     for line in &written {
@@ -60,8 +60,8 @@ fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
         outcome = outcome.add_line(format!("warning: {warning}"));
     }
 
-    let existing = left.iter().filter(|left| left.why == SkipReason::AlreadyExists);
-    let replaceable: Vec<_> = existing.map(|left| left.path.clone()).collect();
+    let existing = left.iter().filter(|znode| znode.why == SkipReason::AlreadyExists);
+    let replaceable: Vec<_> = existing.map(|znode| znode.path.clone()).collect();
     if let Some(first) = replaceable.first() {
         outcome = outcome.add_line(format!(
             "{} existing znodes that differ from the backup stay as they are: to replace one, give its exact path, for example {first}",
@@ -75,7 +75,7 @@ fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
         .field("dry_run", dry_run)
         .field("written", written)
         .field("warnings", warnings)
-        .field("left", left.iter().map(|left| &left.path).collect::<Vec<_>>())
+        .field("left", left.iter().map(|znode| &znode.path).collect::<Vec<_>>())
         .field("replaced_if_named", replaceable)
 }
 
@@ -88,7 +88,7 @@ fn explain_skip_reason(why: SkipReason) -> &'static str {
     }
 }
 
-fn described(op: &ZkOp) -> String {
+fn describe_write(op: &ZkOp) -> String {
     let what = if matches!(op, ZkOp::Create { .. }) { "make" } else { "set" };
     format!("{what} {}", op.path())
 }

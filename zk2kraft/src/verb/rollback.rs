@@ -46,9 +46,12 @@ pub(crate) async fn run(args: RollbackArgs, shell: &Shell) -> VerbResult {
         election_timeout: Duration::from_secs(election_seconds),
         ..RolloutOptions::default()
     });
-    let line = match dry_run {
-        true => rollout.check_rollback().await.map(|()| "this was a dry run: nothing was changed".to_owned())?,
-        false => ports.attend(rollout.roll_back()).await?,
+
+    let line = if dry_run {
+        rollout.check_rollback().await?;
+        "this was a dry run: nothing was changed".to_owned()
+    } else {
+        ports.attend(rollout.roll_back()).await?
     };
     Ok(VerbOutcome::done()
         .field("dry_run", dry_run)

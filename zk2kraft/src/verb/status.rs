@@ -42,11 +42,11 @@ async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbR
 
 /// Prints the stages once or, with `follows`, whenever they change until the migration is complete.
 async fn print_stages(rollout: &Rollout<'_>, follows: bool, shell: &Shell) -> VerbResult {
-    let mut last = Vec::new();
+    let mut last_printed = Vec::new();
     loop {
         let survey = rollout.survey().await;
         let mut lines = rollout.describe(&survey);
-        let controller = survey.require_controller();
+        let controller_check = survey.require_controller();
         let outcome = VerbOutcome::done()
             .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
             .field("stage", survey.stage())
@@ -60,22 +60,22 @@ async fn print_stages(rollout: &Rollout<'_>, follows: bool, shell: &Shell) -> Ve
             }
             let clients = rollout.inquire_about_clients(&survey).await;
             let outcome = outcome.field("roll_call", rollout.read_latest_roll_call());
-            return match controller.and(clients) {
+            return match controller_check.and(clients) {
                 Ok(()) => Ok(outcome),
                 Err(failure) => Err(failure.fields(outcome.into_fields().unwrap_or_default())),
             };
         }
 
-        if let Err(failure) = &controller {
+        if let Err(failure) = &controller_check {
             lines.push(format!("WARNING: {failure}"));
         }
-        if lines != last {
+        if lines != last_printed {
             shell.print_with_time("");
             for line in &lines {
                 shell.print_line(line);
             }
-            shell.print_object(controller.is_ok(), outcome.into_fields().unwrap_or_default());
-            last = lines;
+            shell.print_object(controller_check.is_ok(), outcome.into_fields().unwrap_or_default());
+            last_printed = lines;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -90,7 +90,11 @@ async fn show_details() -> VerbResult {
 
 pub(super) fn describe_report(status: &StatusReport) -> VerbOutcome {
     let lines = describe_status(status, TimestampMs::from(SystemTime::now()).0);
-    lines.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).fields(fields_of(status))
+    let mut outcome = VerbOutcome::done();
+    for line in lines {
+        outcome = outcome.add_line(line);
+    }
+    outcome.fields(fields_of(status))
 }
 
 pub(crate) async fn run(args: StatusArgs, shell: &Shell) -> VerbResult {

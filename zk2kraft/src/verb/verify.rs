@@ -70,6 +70,7 @@ pub(crate) async fn run(args: VerifyArgs, shell: &Shell) -> VerbResult {
         (None, Some(data_dir)) if !args.repair => compare_with_directory(data_dir, &args, shell).await?,
         (None, _) => return Err(refuse_repair()),
     };
+
     if args.repair && report.total.divergent > 0 {
         for line in describe_comparison(&report) {
             shell.print_line(line);
@@ -106,8 +107,11 @@ fn conclude(report: &VerifyReport, shell: &Shell) -> VerbResult {
     );
 
     if total.divergent == 0 && report.changing.is_empty() {
-        let outcome =
-            describe_comparison(report).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(summary);
+        let mut outcome = VerbOutcome::done();
+        for line in describe_comparison(report) {
+            outcome = outcome.add_line(line);
+        }
+        let outcome = outcome.add_line(summary);
         let outcome = match report.behind_records {
             0 => outcome.add_line("ZooKeeper and the log agree"),
             behind => outcome.add_line(format!("dual-write is behind: the log has {behind} records after that offset")),

@@ -3,10 +3,9 @@
 //!
 //! | a broker needs a controller | what proves that it has one |
 //! | --- | --- |
-//! | to learn the leaders, and what its own replicas have to do | it has accepted the full state, and answers every
-//! request since then |
+//! | to learn the leaders and its replicas' roles | it has accepted the full state, and answered every request since |
 //! | to move leaders away from a failed disk | it has reported no failed log directory, and has no offline replica |
-//! | to direct clients there that create topics or move partitions | its Metadata responses name this controller |
+//! | to send clients to, when they create topics or move partitions | its Metadata responses name this controller |
 //! | to change ISRs | this controller has answered an AlterPartition from it |
 //! | to give ids to new producers | this controller has answered an AllocateProducerIds from it; nothing with protocol 2.8, where it takes them from ZooKeeper |
 //! | for a controlled shutdown | nothing: it finds the controller in the same way as for ISRs |
@@ -26,7 +25,7 @@ use tokio::time::Instant;
 use crate::channel::DeliveryState;
 
 /// A working broker answers within this time, even after a garbage collection pause.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What one run of a broker has proved.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -150,8 +149,9 @@ impl fmt::Display for MissingEvidence {
 }
 
 impl BrokerEvidence {
-    /// What is missing at the moment, for a broker that should use controller `own`. Empty if the broker works with it.
-    pub fn missing_evidence(&self, own: NodeId, now: Instant) -> Vec<MissingEvidence> {
+    /// What is missing at the moment, for a broker that should use controller `controller_id`. Empty if the broker
+    /// works with it.
+    pub fn missing_evidence(&self, controller_id: NodeId, now: Instant) -> Vec<MissingEvidence> {
         let Some(delivery) = &self.delivery else { return vec![MissingEvidence::Fenced] };
         if let Some(offline) = &self.failed_directory {
             return vec![MissingEvidence::FailedDirectory(offline.clone())];
@@ -167,15 +167,15 @@ impl BrokerEvidence {
         if !delivery.refused.is_empty() {
             gaps.push(MissingEvidence::Refuses(delivery.refused.clone()));
         }
-        let waits = delivery.unanswered.map(|request| now.saturating_duration_since(request.since));
-        if let Some(waits) = waits
-            && waits > ANSWERS_WITHIN
-        {
-            gaps.push(MissingEvidence::Unanswered(waits));
+        if let Some(request) = delivery.unanswered {
+            let unanswered_for = now.saturating_duration_since(request.since);
+            if unanswered_for > ANSWER_TIMEOUT {
+                gaps.push(MissingEvidence::Unanswered(unanswered_for));
+            }
         }
 
         let Some(observed) = self.observed_requests else { return gaps };
-        let missing = observed.missing_evidence(own);
+        let missing = observed.missing_evidence(controller_id);
         if observed.is_left_out && !missing.is_empty() {
             gaps.push(MissingEvidence::LeftOut);
         } else {
@@ -186,11 +186,11 @@ impl BrokerEvidence {
 }
 
 impl ObservedRequests {
-    fn missing_evidence(self, own: NodeId) -> Vec<MissingEvidence> {
+    fn missing_evidence(self, controller_id: NodeId) -> Vec<MissingEvidence> {
         let mut missing = Vec::new();
         match self.reported_controller {
             None => missing.push(MissingEvidence::ControllerNotReported),
-            Some(named) if named != own => missing.push(MissingEvidence::ReportsOtherController(named)),
+            Some(named) if named != controller_id => missing.push(MissingEvidence::ReportsOtherController(named)),
             Some(_) => {}
         }
         // It is not prompted for an ISR before it has asked for producer ids.

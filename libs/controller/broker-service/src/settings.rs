@@ -32,7 +32,7 @@ pub struct ServingSettings {
     pub limits: ListenerLimits,
     /// Whether the file sets `authorizer.class.name`, even if it is empty.
     pub names_authorizer: bool,
-    /// Settings in it that Kafka's controllers use, but these don't, each with the reason.
+    /// A note for each setting in the file that Kafka's controllers use but ours ignore, with the reason.
     pub notes: Vec<String>,
 }
 
@@ -56,21 +56,21 @@ impl ServingSettings {
     pub fn of(properties: &Properties) -> Result<Self, ConfigError> {
         let mut settings = Self::default();
         let admin = &mut settings.admin;
-        if let Some(enable) = value(properties, "delete.topic.enable")? {
+        if let Some(enable) = read_value(properties, "delete.topic.enable")? {
             admin.delete_topics = enable;
         }
-        if value(properties, "auto.leader.rebalance.enable")? == Some(false) {
+        if read_value(properties, "auto.leader.rebalance.enable")? == Some(false) {
             admin.leader_balance_every = None;
         } else if let Some(seconds) = positive(properties, "leader.imbalance.check.interval.seconds")? {
             admin.leader_balance_every = Some(Duration::from_secs(seconds));
         }
-        if let Some(percent) = value(properties, "leader.imbalance.per.broker.percentage")? {
+        if let Some(percent) = read_value(properties, "leader.imbalance.per.broker.percentage")? {
             admin.leader_imbalance_percent = percent;
         }
-        if let Some(enable) = value(properties, "unclean.leader.election.enable")? {
+        if let Some(enable) = read_value(properties, "unclean.leader.election.enable")? {
             admin.unclean_elections.by_default = enable;
         }
-        if let Some(every) = millis(properties, "unclean.leader.election.interval.ms")? {
+        if let Some(every) = read_millis(properties, "unclean.leader.election.interval.ms")? {
             admin.unclean_elections.check_interval = every;
         }
 
@@ -96,7 +96,7 @@ impl ServingSettings {
         settings.notes =
             ignored.map(|(key, why)| format!("{key} has no effect while these controllers lead: {why}")).collect();
 
-        if let Some(session) = millis(properties, keys::BROKER_SESSION)? {
+        if let Some(session) = read_millis(properties, keys::BROKER_SESSION)? {
             settings.broker_session = session;
         }
         let limits = &mut settings.limits;
@@ -116,29 +116,29 @@ fn invalid_setting_error(key: &str, why: &str) -> ConfigError {
     ConfigError::new(format!("{key}: {why}"))
 }
 
-fn value<T: FromStr>(properties: &Properties, key: &str) -> Result<Option<T>, ConfigError> {
+fn read_value<T: FromStr>(properties: &Properties, key: &str) -> Result<Option<T>, ConfigError> {
     properties
         .get_resolved(key)?
         .map(|text| text.to_lowercase().parse().map_err(|_| invalid_setting_error(key, "this is not a valid value")))
         .transpose()
 }
 
-/// A number of at least 1.
+/// Reads a number that must be at least 1.
 fn positive<T: FromStr + PartialOrd + From<u8>>(properties: &Properties, key: &str) -> Result<Option<T>, ConfigError> {
-    let number: Option<T> = value(properties, key)?;
+    let number: Option<T> = read_value(properties, key)?;
     match number {
         Some(number) if number < T::from(1) => Err(invalid_setting_error(key, "it must be at least 1")),
         number => Ok(number),
     }
 }
 
-fn millis(properties: &Properties, key: &str) -> Result<Option<Duration>, ConfigError> {
+fn read_millis(properties: &Properties, key: &str) -> Result<Option<Duration>, ConfigError> {
     Ok(positive::<u64>(properties, key)?.map(Duration::from_millis))
 }
 
 fn topics(properties: &Properties) -> Result<TopicDefaults, ConfigError> {
     let default = TopicDefaults::default();
-    let remote = value(properties, "remote.log.storage.system.enable")?.unwrap_or(false);
+    let remote = read_value(properties, "remote.log.storage.system.enable")?.unwrap_or(false);
     let target = properties.get_resolved(keys::TARGET_RELEASE)?.map(str::parse).transpose();
     Ok(TopicDefaults {
         partitions: positive(properties, "num.partitions")?.unwrap_or(default.partitions),
@@ -163,7 +163,7 @@ fn read_inherited_configs(properties: &Properties) -> Result<BTreeMap<String, St
     Ok(configs)
 }
 
-fn principals(properties: &Properties, key: &str) -> Result<BTreeSet<KafkaPrincipal>, ConfigError> {
+fn read_principals(properties: &Properties, key: &str) -> Result<BTreeSet<KafkaPrincipal>, ConfigError> {
     let listed = properties.get(key).unwrap_or_default().split(';').map(str::trim);
     let users = listed.filter(|user| !user.is_empty()).map(str::parse::<KafkaPrincipal>);
     users.collect::<Result<_, _>>().map_err(|error| invalid_setting_error(key, &error.to_string()))
@@ -174,8 +174,8 @@ fn authorizer(properties: &Properties) -> Result<Option<AclAuthorizer>, ConfigEr
         return Ok(None);
     }
     Ok(Some(AclAuthorizer {
-        super_users: principals(properties, "super.users")?,
-        allow_everyone_if_no_acl_found: value(properties, "allow.everyone.if.no.acl.found")?.unwrap_or(false),
+        super_users: read_principals(properties, "super.users")?,
+        allow_everyone_if_no_acl_found: read_value(properties, "allow.everyone.if.no.acl.found")?.unwrap_or(false),
     }))
 }
 
@@ -186,13 +186,13 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
     let listener =
         ListenerSettings::read(properties, names.split(',').next().unwrap_or_default().trim()).unwrap_or_default();
     let listener_users = listener.users.iter().flat_map(|users| users.names()).map(KafkaPrincipal::user);
-    let mut brokers = principals(properties, keys::BROKER_USERS)?;
+    let mut brokers = read_principals(properties, keys::BROKER_USERS)?;
     let is_super_user =
         |user: &KafkaPrincipal| authorizer.is_some_and(|authorizer| authorizer.super_users.contains(user));
     brokers.extend(listener_users.filter(is_super_user));
     Ok(NamedUsers {
         has_foreign_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
-        admins: principals(properties, keys::ADMIN_USERS)?,
+        admins: read_principals(properties, keys::ADMIN_USERS)?,
         brokers,
     })
 }
@@ -203,13 +203,13 @@ fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError>
     let former = properties.get_resolved("delegation.token.master.key");
     let Some(secret) = secret?.or(former?) else { return Ok(None) };
     let mut settings = TokenSettings::new(secret);
-    if let Some(max) = millis(properties, "delegation.token.max.lifetime.ms")? {
+    if let Some(max) = read_millis(properties, "delegation.token.max.lifetime.ms")? {
         settings.max_lifetime = max;
     }
-    if let Some(renew) = millis(properties, "delegation.token.expiry.time.ms")? {
+    if let Some(renew) = read_millis(properties, "delegation.token.expiry.time.ms")? {
         settings.renew_lifetime = renew;
     }
-    if let Some(every) = millis(properties, "delegation.token.expiry.check.interval.ms")? {
+    if let Some(every) = read_millis(properties, "delegation.token.expiry.check.interval.ms")? {
         settings.check_expiry_every = every;
     }
     Ok(Some(settings))

@@ -34,7 +34,8 @@ pub struct WriteLocks {
     pub turn: Arc<Mutex<()>>,
     /// Held while settings are changed that brokers in ZooKeeper mode may change as well.
     settings: Arc<Mutex<()>>,
-    /// Set while nothing may be written: from the start of a rollback or a hand-over, unless it certainly failed.
+    /// Set while nothing may be written. A rollback or a hand-over sets it at its start, and clears it only if it is
+    /// certain to have failed.
     pub closed: Arc<AtomicBool>,
     /// True while clients can't delete topics, because the controller role may have to go back to brokers that don't
     /// work with this controller. Those would not delete their replicas, and that would prevent the rollback.
@@ -104,14 +105,22 @@ impl From<MetadataWriteError> for KafkaError {
 /// Returns once every later leader knows that ZooKeeper has had the log up to this offset (exclusive end).
 pub type WatermarkCommit = Arc<dyn Fn(Offset) -> BoxFuture<'static, Result<(), Error>> + Send + Sync>;
 
+/// The migration that a writer coordinates with.
+#[derive(Clone)]
+struct AttachedMigration {
+    handle: MigrationHandle,
+    /// Whether this controller takes over brokers without migration settings. Such brokers are known to write settings
+    /// to ZooKeeper themselves, even before dual-write begins.
+    takes_over: bool,
+}
+
 /// Writes decisions. Clones write to the same log, one at a time.
 #[derive(Clone)]
 pub struct MetadataWriter {
     log: Arc<dyn MetadataLog>,
     gate: Gate,
     locks: WriteLocks,
-    /// The migration, and whether brokers are known to write settings too even before dual-write begins.
-    migration: Option<(MigrationHandle, bool)>,
+    migration: Option<AttachedMigration>,
     commit_watermark: Option<WatermarkCommit>,
 }
 
@@ -122,14 +131,15 @@ impl MetadataWriter {
     }
 
     /// Coordinates changes of settings with brokers in ZooKeeper mode, which may change settings in ZooKeeper as well.
-    /// While they can, during dual-write, [`WriteClass::Settings`] go through the migration: a client gets its response
-    /// once both ZooKeeper and the log have the change.
+    /// While such brokers exist during dual-write, writes of [`WriteClass::Settings`] go through the migration, and a
+    /// client gets its response once both ZooKeeper and the log have the change.
     ///
-    /// The migration knows whether they can as soon as it writes to ZooKeeper. If this controller `takes_over` brokers
-    /// without migration settings, they always can, and clients wait until then.
+    /// The migration finds out whether such brokers exist when it begins to write to ZooKeeper. `takes_over` says that
+    /// this controller takes over brokers without migration settings, which always change settings in ZooKeeper. In
+    /// that case a client's change waits until the migration has begun to write.
     #[must_use]
     pub fn sharing_settings(self, migration: MigrationHandle, takes_over: bool) -> Self {
-        Self { migration: Some((migration, takes_over)), ..self }
+        Self { migration: Some(AttachedMigration { handle: migration, takes_over }), ..self }
     }
 
     /// Acknowledges a change of shared settings only after `commit` has returned. Before that, if ZooKeeper were
@@ -139,9 +149,13 @@ impl MetadataWriter {
         Self { commit_watermark: Some(commit), ..self }
     }
 
+    fn migration_handle(&self) -> Option<&MigrationHandle> {
+        self.migration.as_ref().map(|migration| &migration.handle)
+    }
+
     /// The migration, if settings have to be changed through it.
-    fn shares_settings(&self) -> Option<&MigrationHandle> {
-        let (migration, takes_over) = self.migration.as_ref()?;
+    fn migration_for_settings(&self) -> Option<&MigrationHandle> {
+        let AttachedMigration { handle: migration, takes_over } = self.migration.as_ref()?;
         let is_shared = *takes_over || migration.watch().borrow().dual_write.shares_settings;
         if is_shared { Some(migration) } else { None }
     }
@@ -155,7 +169,7 @@ impl MetadataWriter {
         Ok(self.check_leadership().await?)
     }
 
-    /// Waits for the end of [`WriteLocks::deletions_paused`].
+    /// Waits until [`WriteLocks::deletions_paused`] is false.
     ///
     /// # Errors
     /// NOT_CONTROLLER, which makes the client try again, if that takes longer than `limit`.
@@ -169,27 +183,27 @@ impl MetadataWriter {
         match self.log.wait_for_leadership(None).await {
             // Checked before a write waits for its turn, because a rollback keeps the turn while ZooKeeper is silent.
             _ if self.locks.closed.load(Ordering::SeqCst) => Err(MetadataWriteError::Closed),
-            Ok(now) if now.active && self.is_in_doubt() => Err(MetadataWriteError::InDoubt),
-            Ok(now) if now.active => Ok(now),
+            Ok(current) if current.active && self.is_in_doubt() => Err(MetadataWriteError::InDoubt),
+            Ok(current) if current.active => Ok(current),
             _ => Err(MetadataWriteError::NotLeading),
         }
     }
 
     fn is_in_doubt(&self) -> bool {
-        self.migration
-            .as_ref()
-            .is_some_and(|(migration, _)| migration.watch().borrow().authority == LeaderAuthority::InDoubt)
+        self.migration_handle()
+            .is_some_and(|migration| migration.watch().borrow().authority == LeaderAuthority::InDoubt)
     }
 
     /// Returns once the leader of `epoch` has checked whether a broker is the controller in ZooKeeper.
     async fn wait_for_authority(&self, epoch: KRaftLeaderEpoch) {
-        let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
-        if !migrates {
+        let is_migrating = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
+        if !is_migrating {
             return;
         }
-        let Some((migration, _)) = &self.migration else { return };
+        let Some(migration) = self.migration_handle() else { return };
         let is_checked = |status: &MigrationStatus| {
-            status.leadership.is_some_and(|led| led.epoch >= epoch) && status.authority != LeaderAuthority::Unchecked
+            status.leadership.is_some_and(|leadership| leadership.epoch >= epoch)
+                && status.authority != LeaderAuthority::Unchecked
         };
         // If the migration was stopped, the write locks are closed, so the error can be ignored.
         drop(migration.watch().wait_for(is_checked).await);
@@ -198,10 +212,10 @@ impl MetadataWriter {
     /// If a write of this class may create a topic, waits until the leader of `epoch` knows which topics earlier
     /// leaders have deleted.
     async fn wait_for_deleted_topics(&self, class: WriteClass, epoch: KRaftLeaderEpoch) {
-        let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
-        if migrates
+        let is_migrating = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
+        if is_migrating
             && class == WriteClass::Administrative
-            && let Some((migration, _)) = &self.migration
+            && let Some(migration) = self.migration_handle()
         {
             migration.deleted_topics().wait_for_history(epoch).await;
         }
@@ -214,7 +228,7 @@ impl MetadataWriter {
     /// TOPIC_ALREADY_EXISTS if a broker may still serve it. REQUEST_TIMED_OUT if that is not known yet, because clients
     /// retry after a timeout, whereas many treat TOPIC_ALREADY_EXISTS as success.
     pub fn check_topic_name(&self, name: &str, image: &MetadataImage) -> Result<(), ApiError> {
-        let Some((migration, _)) = &self.migration else { return Ok(()) };
+        let Some(migration) = self.migration_handle() else { return Ok(()) };
         migration.deleted_topics().check_name(name, image).map_err(|error| {
             let code = if error.is_name_taken() { KafkaError::TopicAlreadyExists } else { KafkaError::RequestTimedOut };
             ApiError::new(code, format!("topic {name} can't be created: {error}"))
@@ -222,12 +236,12 @@ impl MetadataWriter {
     }
 
     /// Applies the rules of [`DeletedTopics`](migration::propagate::DeletedTopics) to a decision.
-    fn keep_apart_from_deleted_topics<A>(
+    fn apply_deleted_topic_rules<A>(
         &self,
         mut decided: ControllerResult<A>,
         image: &MetadataImage,
     ) -> Result<ControllerResult<A>, KafkaError> {
-        let Some((migration, _)) = &self.migration else { return Ok(decided) };
+        let Some(migration) = self.migration_handle() else { return Ok(decided) };
         for record in &decided.records {
             if let MetadataRecord::Topic(topic) = record {
                 self.check_topic_name(&topic.name, image).map_err(|refused| refused.error)?;
@@ -287,8 +301,8 @@ impl MetadataWriter {
         class: WriteClass,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
-        let led = self.check_leads().await?;
-        Ok(self.decide_and_append(led, class, GATE_WAIT_MAX, decide).await.map_err(report_write_error)?.answer)
+        let leadership = self.check_leads().await?;
+        Ok(self.decide_and_append(leadership, class, GATE_WAIT_MAX, decide).await.map_err(report_write_error)?.answer)
     }
 
     /// [`Self::write_within`] for callers that need the position, or the exact reason for a failure.
@@ -301,49 +315,53 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, MetadataWriteError> {
-        let led = self.check_leadership().await?;
-        let written = self.decide_and_append(led, class, wait_max, decide).await;
+        let leadership = self.check_leadership().await?;
+        let written = self.decide_and_append(leadership, class, wait_max, decide).await;
         if matches!(written, Ok(CommittedWrite { records: 0, .. }) | Err(MetadataWriteError::Undecided(_))) {
-            self.confirm_leadership(led).await?;
+            self.confirm_leadership(leadership).await?;
         }
         written
     }
 
-    /// Has the quorum confirm that this controller still leads in the epoch of `led`. An append confirms that anyway,
-    /// so this is for answers without records.
+    /// Asks the quorum to confirm that this controller still leads in the epoch of `leadership`. An append confirms
+    /// that anyway, so this is for answers without records.
     ///
     /// A leader that was paused and replaced would otherwise give final answers from an old image. It might say that no
     /// ACL matches a deletion, or that a topic is unknown, after which a broker never asks for that ISR change again
     /// (`Partition.handleAlterPartitionError`).
-    pub(crate) async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), MetadataWriteError> {
+    pub(crate) async fn confirm_leadership(&self, leadership: LeaderAndEpoch) -> Result<(), MetadataWriteError> {
         self.log.end().await.map_err(|_| MetadataWriteError::NotLeading)?;
-        if self.check_leadership().await?.epoch == led.epoch { Ok(()) } else { Err(MetadataWriteError::NotLeading) }
+        if self.check_leadership().await?.epoch == leadership.epoch {
+            Ok(())
+        } else {
+            Err(MetadataWriteError::NotLeading)
+        }
     }
 
     async fn decide_and_append<A>(
         &self,
-        led: LeaderAndEpoch,
+        leadership: LeaderAndEpoch,
         class: WriteClass,
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, MetadataWriteError> {
         let decide = |image: &MetadataImage| {
             decide(image)
-                .and_then(|decided| self.keep_apart_from_deleted_topics(decided, image))
+                .and_then(|decided| self.apply_deleted_topic_rules(decided, image))
                 .map_err(MetadataWriteError::Undecided)
         };
         tokio::select! {
             biased;
             () = async {
-                self.wait_for_authority(led.epoch).await;
-                self.wait_for_deleted_topics(class, led.epoch).await;
+                self.wait_for_authority(leadership.epoch).await;
+                self.wait_for_deleted_topics(class, leadership.epoch).await;
             } => {}
-            () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
+            () = self.wait_until_deposed(leadership) => return Err(MetadataWriteError::NotLeading),
         }
 
-        let shares_settings = if class == WriteClass::Settings { self.shares_settings() } else { None };
+        let via_migration = if class == WriteClass::Settings { self.migration_for_settings() } else { None };
         if self.gate.try_pass(class).map_err(MetadataWriteError::HeldBack)?.is_none() {
-            if shares_settings.is_none() {
+            if via_migration.is_none() {
                 // The gate is closed, but a request that changes nothing need not wait. A broker forwards one request
                 // at a time, so waiting would delay those behind it.
                 let image = self.log.image();
@@ -355,11 +373,12 @@ impl MetadataWriter {
             tokio::select! {
                 biased;
                 passed = self.gate.pass(class, wait_max.min(GATE_WAIT_MAX)) => passed.map_err(MetadataWriteError::HeldBack)?,
-                () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
+                () = self.wait_until_deposed(leadership) => return Err(MetadataWriteError::NotLeading),
             };
         }
 
-        if let Some(migration) = shares_settings {
+        // Settings that brokers may change too are written to ZooKeeper first.
+        if let Some(migration) = via_migration {
             let changed = async {
                 let written = self.change_settings(migration, &decide).await?;
                 let end_offset = written.as_ref().map(|written| written.end.end_offset);
@@ -373,7 +392,7 @@ impl MetadataWriter {
             let written = tokio::select! {
                 biased;
                 written = changed => written?,
-                () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
+                () = self.wait_until_deposed(leadership) => return Err(MetadataWriteError::NotLeading),
                 () = tokio::time::sleep(wait_max.min(GATE_WAIT_MAX)) => return Err(MetadataWriteError::Log(zookeeper_timeout_error())),
             };
             if let Some(written) = written {
@@ -387,7 +406,7 @@ impl MetadataWriter {
             let image = self.log.image();
             let ControllerResult { records, answer } = decide(&image)?;
             let count = records.len();
-            let unclean = unclean_elections(&records, &image);
+            let unclean = count_unclean_elections(&records, &image);
             match self.append(epoch, image.position(), versioned(records, &image)).await {
                 Ok(end) => {
                     self.locks.unclean_elections.fetch_add(unclean, Ordering::Relaxed);
@@ -403,14 +422,14 @@ impl MetadataWriter {
         Err(MetadataWriteError::TooManyConflicts)
     }
 
-    /// Returns once this controller no longer leads in the epoch `led`: a waiting client then asks the next leader.
-    async fn wait_until_deposed(&self, led: LeaderAndEpoch) {
-        let mut known = led;
-        while let Ok(now) = self.log.wait_for_leadership(Some(known)).await
-            && now.active
-            && now.epoch == led.epoch
+    /// Returns once this controller no longer leads in the epoch of `leadership`.
+    async fn wait_until_deposed(&self, leadership: LeaderAndEpoch) {
+        let mut known = leadership;
+        while let Ok(current) = self.log.wait_for_leadership(Some(known)).await
+            && current.active
+            && current.epoch == leadership.epoch
         {
-            known = now;
+            known = current;
         }
     }
 
@@ -420,7 +439,7 @@ impl MetadataWriter {
         migration: &MigrationHandle,
         decide: &impl Fn(&MetadataImage) -> Result<ControllerResult<A>, MetadataWriteError>,
     ) -> Result<Option<CommittedWrite<A>>, MetadataWriteError> {
-        let _turn = self.locks.settings.lock().await;
+        let _settings_lock = self.locks.settings.lock().await;
         if self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Ok(None);
         }
@@ -468,7 +487,7 @@ fn zookeeper_timeout_error() -> Error {
 }
 
 /// The number of partitions whose new leader was not in sync, as Kafka counts them (`ControllerMetricsChanges`).
-fn unclean_elections(records: &[MetadataRecord], image: &MetadataImage) -> u64 {
+fn count_unclean_elections(records: &[MetadataRecord], image: &MetadataImage) -> u64 {
     let is_unclean = |record: &&MetadataRecord| {
         let MetadataRecord::PartitionChange(change) = record else { return false };
         let before = || image.topics().partition(change.topic_id, change.partition_id);
@@ -518,7 +537,7 @@ mod tests {
             PartitionChangeRecord { topic_id, partition_id, leader, ..PartitionChangeRecord::default() }.into()
         };
         for (leader, count) in [(2, 1), (1, 0), (-1, 0), (-2, 0)] {
-            assert_eq!(unclean_elections(&[change(leader), topic(1)], &image), count, "{leader}");
+            assert_eq!(count_unclean_elections(&[change(leader), topic(1)], &image), count, "{leader}");
         }
     }
 

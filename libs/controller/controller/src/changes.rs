@@ -30,6 +30,7 @@ pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoc
             .why(format!("{who} leads the metadata quorum"))
             .next("run this on the active controller"));
     }
+
     match LogPhase::of(&log.image()) {
         LogPhase::None | LogPhase::Migration | LogPhase::PostMigration => Ok(leader.epoch),
         LogPhase::Empty | LogPhase::PreMigration => Err(Failure::blocked("no change can be made yet")
@@ -74,18 +75,19 @@ pub(crate) async fn apply_change(
         let context = ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id };
         Ok(decide(change, &context, |name| writer.check_topic_name(name, image)))
     };
+
     let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(write_failure)?;
     Ok(ChangeReport {
         changes: u64::from(written.records > 0),
         records: written.records as u64,
         last_offset: written.end.end_offset.0 - 1,
-        summary: Some(written.answer.map_err(refused)?),
+        summary: Some(written.answer.map_err(refusal_failure)?),
         append_seconds: start.elapsed().as_secs_f64(),
     })
 }
 
 /// The failure for a change that the rules refuse, with the next step.
-fn refused(refused: ApiError) -> Failure {
+fn refusal_failure(refused: ApiError) -> Failure {
     let next = match refused.error {
         KafkaError::UnknownTopicOrPartition | KafkaError::ResourceNotFound => "check the names",
         KafkaError::TopicAlreadyExists | KafkaError::InvalidTopicException => "choose another name",
@@ -129,9 +131,9 @@ pub(crate) fn writes_closed_failure() -> Failure {
 
 /// The failure of an append, which says so if the change may have been made.
 pub(crate) fn append_failure(error: Error) -> Failure {
-    let unknown = error.outcome() == WriteOutcome::Unknown;
+    let is_outcome_unknown = error.outcome() == WriteOutcome::Unknown;
     let failure = explain_store_error(error);
-    if unknown {
+    if is_outcome_unknown {
         failure
             .while_doing("it is not known whether the change was made")
             .next("check whether it is there before you try again")

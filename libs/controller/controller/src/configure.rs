@@ -58,7 +58,7 @@ fn unusable(reason: impl Display) -> ConfigError {
 }
 
 /// Gathers the facts about all controllers that the rules in `checks` need from their file. The procedure is always
-/// given as the one with one restart, because a file without relays is assumed to be unfinished.
+/// [`MigrationProcedure::OneRestart`], because a file without relays is assumed to be unfinished.
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
@@ -173,7 +173,11 @@ fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
     };
     let (hosts, ports) = hosts_and_ports(relay);
     let bound = quorum.bound_addresses.get(relay).and_then(|address| split_address(address));
-    hosts != hosts_and_ports(quorum.inter_broker_listener()).0 || bound.is_some_and(|(_, port)| !ports.contains(&port))
+    let (inter_broker_hosts, _) = hosts_and_ports(quorum.inter_broker_listener());
+
+    let has_other_hosts = hosts != inter_broker_hosts;
+    let binds_another_port = bound.is_some_and(|(_, port)| !ports.contains(&port));
+    has_other_hosts || binds_another_port
 }
 
 /// Resolves the host of each address. A host that can't be resolved gets no IP addresses, and is then compared only by
@@ -268,8 +272,9 @@ fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters)
     let key = keys::relay(name);
     let BrokersListener { protocol, uses_mtls, kerberos, .. } =
         BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
-    let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));
-    let (host, port) = own.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
+    let own_address = voters.0.get(&config.node_id).and_then(|address| split_address(address));
+    let (host, port) =
+        own_address.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
     let security_protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT).number();
     Ok(RelayListener {
         endpoint: ListenerEndpoint { host: host.to_owned(), port, security_protocol },
@@ -301,6 +306,7 @@ fn secure_listener(
             .with_kerberos(service)
             .map_err(|why| unusable(format!("{key}: {why}: see docs/guides/kerberos.md")))?;
     }
+
     match listener_files(&quorum.properties, name).map_err(unusable)? {
         Some(files) => {
             security.with_tls(&files).map_err(|error| unusable(format!("the certificates of listener {name}: {error}")))

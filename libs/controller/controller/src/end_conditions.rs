@@ -66,6 +66,7 @@ impl EndConditions {
                 *self.0.lock() = AcceptedFindings::default();
             }
         }
+
         let _turn = self.turn.lock().await;
         let scope = AcceptanceScope(&self.accepted);
         scope.0.lock().clone_from(accepted);
@@ -84,6 +85,7 @@ impl EndConditions {
         self.codes.lock().clone()
     }
 
+    /// Returns the objections that concern the brokers, and the remedies for them.
     async fn check_brokers(&self, despite_brokers: bool) -> (Vec<String>, Vec<NextStep>) {
         let image = self.log.image();
         let Some((settings, restarts)) = &self.brokers else {

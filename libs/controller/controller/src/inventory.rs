@@ -16,7 +16,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, ListenerEndpoint};
 use serde::{Deserialize, Serialize};
 
-/// Every broker from Kafka 2.0 to 4.x supports these versions.
+/// The versions of the requests. Every broker from Kafka 2.0 to 4.x supports them.
 const METADATA: i16 = 4;
 const DESCRIBE_CONFIGS: i16 = 1;
 const DESCRIBE_ACLS: i16 = 1;
@@ -27,9 +27,14 @@ const DEFAULT_SOURCE: i8 = 5;
 const TOPIC_SOURCE: i8 = 1;
 const ANY: i8 = 1;
 
+/// `ListOffsetsRequest.LATEST_TIMESTAMP`, which asks for the end offset.
+const LATEST_TIMESTAMP: i64 = -1;
+/// `ListOffsetsRequest.CONSUMER_REPLICA_ID`, which marks the sender as a client.
+const CONSUMER_REPLICA_ID: i32 = -1;
+
 /// Settings whose names contain one of these are not compared, because KRaft mode or another container image needs a
 /// different value. A missing authorizer is still noticed, when the ACLs are compared.
-const RESPELLED: [&str; 8] = [
+const EXPECTED_TO_CHANGE: [&str; 8] = [
     "listeners",
     "protocol.map",
     "authorizer.class.name",
@@ -62,7 +67,7 @@ impl ClusterInventory {
     /// Asks each of these brokers.
     ///
     /// # Errors
-    /// One can't be reached, or does not show its settings.
+    /// A broker can't be reached, or does not show its settings.
     pub async fn take(
         brokers: &BTreeMap<NodeId, ListenerEndpoint>,
         security: &ChannelSecurity,
@@ -109,11 +114,13 @@ impl ClusterInventory {
         for (name, partitions) in topics {
             let led = partitions.iter().filter(|partition| partition.leader_id.0 == leader.0);
             let latest = led.map(|partition| {
-                ListOffsetsPartition::default().with_partition_index(partition.partition_index).with_timestamp(-1)
+                ListOffsetsPartition::default()
+                    .with_partition_index(partition.partition_index)
+                    .with_timestamp(LATEST_TIMESTAMP)
             });
             requested.push(ListOffsetsTopic::default().with_name(name.clone()).with_partitions(latest.collect()));
         }
-        let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(requested);
+        let request = ListOffsetsRequest::default().with_replica_id(CONSUMER_REPLICA_ID.into()).with_topics(requested);
 
         for topic in ask_broker(endpoint, security, NodeId::NONE, &request, LIST_OFFSETS).await?.topics {
             for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
@@ -166,17 +173,16 @@ impl ClusterInventory {
         endpoint: &ListenerEndpoint,
         security: &ChannelSecurity,
     ) -> Result<(), ChannelError> {
-        let any = DescribeAclsRequest::default()
+        let request = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
             .with_pattern_type_filter(ANY)
-            .with_operation(ANY);
-        let any = any
+            .with_operation(ANY)
             .with_permission_type(ANY)
             .with_resource_name_filter(None)
             .with_principal_filter(None)
             .with_host_filter(None);
 
-        let described = ask_broker(endpoint, security, NodeId::NONE, &any, DESCRIBE_ACLS).await?;
+        let described = ask_broker(endpoint, security, NodeId::NONE, &request, DESCRIBE_ACLS).await?;
         let refusal = kafka_protocol::ResponseError::try_from_code(described.error_code);
         self.refusals_of_rights.extend(refusal.map(|error| format!("the answer {error} to a question for rights")));
         for resource in &described.resources {
@@ -214,15 +220,16 @@ impl ClusterInventory {
         }
 
         for (owner, configs) in &self.configs {
-            let comparable = configs
-                .iter()
-                .filter_map(|(key, value)| Some((key, value.as_ref()?, now.configs.get(owner)?.get(key)?)));
-            let changed = comparable.filter(|(key, old, new)| {
-                new.as_ref() != Some(old) && !RESPELLED.iter().any(|part| key.contains(part))
-            });
-            differences.extend(changed.map(|(key, old, new)| {
-                format!("{owner} has {key}={}, and had {old}", new.as_deref().unwrap_or("its default"))
-            }));
+            let Some(new_configs) = now.configs.get(owner) else { continue };
+            for (key, old) in configs {
+                let Some(old) = old else { continue };
+                let Some(new) = new_configs.get(key) else { continue };
+                let is_expected_to_change = EXPECTED_TO_CHANGE.iter().any(|part| key.contains(part));
+                if new.as_ref() != Some(old) && !is_expected_to_change {
+                    let new = new.as_deref().unwrap_or("its default");
+                    differences.push(format!("{owner} has {key}={new}, and had {old}"));
+                }
+            }
         }
 
         for (old, new) in [(&self.rights, &now.rights), (&self.refusals_of_rights, &now.refusals_of_rights)] {

@@ -123,7 +123,7 @@ fn not_leader_failure(leader: NodeId, quorum: &QuorumStatus) -> Failure {
         .field("leader", leader.0)
 }
 
-/// The failure of a change of the members, which may have happened all the same.
+/// Explains why a change of the quorum's members has failed, and says so if it may have been applied anyway.
 pub(crate) fn explain_membership_failure(error: Error) -> Failure {
     let kind = error.kind();
     let outcome = error.outcome();

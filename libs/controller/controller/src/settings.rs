@@ -3,8 +3,8 @@
 //!
 //! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
 //! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and
-//! `finalize` and `hand-over` compare once more. What would have kept a broker from being taken over is then only a warning, because
-//! stopping the migration would not repair it.
+//! `finalize` and `hand-over` compare once more. A finding that would have blocked the takeover is only a warning by
+//! then, because stopping the migration would not repair it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,10 +60,19 @@ struct CachedAnswer {
     incarnation_id: IncarnationId,
     expires: Instant,
     answer: SettingsAnswer,
-    /// How many questions in a row this process has not answered.
+    /// How many queries in a row this process has not answered.
     failures: u32,
 }
 
+/// Which of the running brokers a comparison asks for their settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum BrokersToAsk {
+    All,
+    /// Only those whose cached answer is missing or has expired.
+    Due,
+}
+
+/// How long an answer is cached, after this many failed queries in a row.
 fn choose_validity(failures: u32) -> Duration {
     if failures == 0 { ANSWER_VALID_FOR } else { pause_after_refusals(failures) }
 }
@@ -73,7 +82,7 @@ fn choose_validity(failures: u32) -> Duration {
 pub(crate) struct SettingsCheck {
     security: ChannelSecurity,
     inter_broker_listener: String,
-    own: ControllerFacts,
+    controller_facts: ControllerFacts,
     answers: tokio::sync::Mutex<BTreeMap<NodeId, CachedAnswer>>,
     /// The result of the last comparison; empty while this controller does not lead.
     last_comparison: Mutex<SettingsComparison>,
@@ -93,13 +102,14 @@ impl SettingsCheck {
         Self {
             security: brokers.channel.clone(),
             inter_broker_listener: brokers.inter_broker_listener.clone(),
-            own: brokers.facts.clone(),
+            controller_facts: brokers.facts.clone(),
             answers: tokio::sync::Mutex::default(),
             last_comparison: Mutex::default(),
         }
     }
 
-    /// Asks the brokers for a controller that starts after the takeover, before it can become the leader.
+    /// Adds the running brokers' settings to `facts`, so that a controller that starts after the takeover is checked
+    /// before it can become the leader.
     pub(crate) async fn add_answers_at_start(&self, facts: &mut ClusterFacts, image: &MetadataImage) {
         let asked =
             list_running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker, 0)));
@@ -111,16 +121,16 @@ impl SettingsCheck {
     }
 
     fn facts_for_takeover(&self) -> ClusterFacts {
-        ClusterFacts { controllers: self.own.clone(), ..ClusterFacts::default() }
+        ClusterFacts { controllers: self.controller_facts.clone(), ..ClusterFacts::default() }
     }
 
     /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
     /// the controllers, or that could not be compared.
     pub(crate) async fn find_blockers(&self, log: &dyn QuorumLog, accepted: &AcceptedFindings) -> Vec<String> {
         let image = log.image();
-        let mut findings = self.compare(&image, true).await;
+        let mut findings = self.compare(&image, BrokersToAsk::All).await;
         findings.extend(report_if_all_are_down(&image));
-        findings.retain(|finding| finding.severity == Severity::Blocker || is_awaited(finding, accepted));
+        findings.retain(|finding| finding.severity == Severity::Blocker || is_answer_awaited(finding, accepted));
 
         let mut blockers = describe_findings(&findings);
         blockers.extend(list_controller_differences(log));
@@ -192,8 +202,8 @@ impl SettingsCheck {
     pub(crate) fn find_restart_blockers(&self, image: &MetadataImage, held_back: Vec<ImportProblem>) -> Vec<Finding> {
         let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
         facts.zookeeper.problems = held_back;
-        facts.controllers.target = self.own.target;
-        let on_zookeeper = list_running_brokers(image).filter(|(_, broker)| find_mode(broker) != BrokerMode::KRaft);
+        facts.controllers.target = self.controller_facts.target;
+        let on_zookeeper = list_running_brokers(image).filter(|(_, broker)| mode_of(broker) != BrokerMode::KRaft);
         facts.brokers.running = on_zookeeper.map(|(id, _)| id).collect();
         facts.brokers.protocols = self.last_comparison.lock().protocols.clone();
         facts.gathered.insert(FactSource::Metadata);
@@ -209,7 +219,10 @@ impl SettingsCheck {
         let mut findings = self.last_comparison.lock().differences.clone();
         findings.extend(report_if_all_are_down(image));
         let silent = Vec::from_iter(
-            findings.iter().filter(|finding| is_awaited(finding, accepted)).map(|finding| finding.subject.name_thing()),
+            findings
+                .iter()
+                .filter(|finding| is_answer_awaited(finding, accepted))
+                .map(|finding| finding.subject.name_thing()),
         );
         if silent.is_empty() {
             return None;
@@ -225,7 +238,7 @@ impl SettingsCheck {
         loop {
             sleep(POLL_INTERVAL).await;
             if log.quorum().leader == Some(log.node_id()) {
-                self.compare(&log.image(), false).await;
+                self.compare(&log.image(), BrokersToAsk::Due).await;
             } else {
                 *self.last_comparison.lock() = SettingsComparison::default();
             }
@@ -233,13 +246,14 @@ impl SettingsCheck {
     }
 
     /// Compares with the brokers that run according to the log, once the metadata is copied, and returns the
-    /// differences. With `ask_all` it ignores cached answers, and asks every broker again.
-    async fn compare(&self, image: &MetadataImage, ask_all: bool) -> Vec<Finding> {
+    /// differences.
+    async fn compare(&self, image: &MetadataImage, to_ask: BrokersToAsk) -> Vec<Finding> {
         let running: BTreeMap<NodeId, _> = list_running_brokers(image).collect();
         let mut answers = self.answers.lock().await;
         answers
             .retain(|id, cached| running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id));
 
+        let ask_all = to_ask == BrokersToAsk::All;
         let due = running
             .iter()
             .filter(|(id, _)| ask_all || answers.get(id).is_none_or(|cached| cached.expires <= Instant::now()));
@@ -253,7 +267,7 @@ impl SettingsCheck {
         let mut facts = self.facts_for_takeover();
         // Don't compare with the copy of a broker's file, which may be out of date by now.
         facts.controllers.broker_file = ClusterSettings::default();
-        facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, find_mode(broker))).collect();
+        facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, mode_of(broker))).collect();
         for (id, cached) in answers.iter() {
             facts.brokers.add_answer(*id, cached.answer.clone().map(Ok));
         }
@@ -292,7 +306,8 @@ impl SettingsCheck {
     }
 }
 
-/// The brokers that run according to the log; none before the copy, when the probe asks them.
+/// The brokers that run according to the log. There are none before the copy, because until then the migration's probe
+/// compares their settings.
 fn list_running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
     let is_copied = matches!(LogPhase::of(image), LogPhase::Migration | LogPhase::PostMigration);
     image.cluster().brokers().filter(move |(_, broker)| is_copied && !broker.fenced && !broker.in_controlled_shutdown)
@@ -314,11 +329,11 @@ pub(crate) fn is_skipped(broker: impl std::fmt::Display, accepted: &AcceptedFind
 }
 
 /// Whether this finding is about a broker that has not answered, and that the operator has not chosen to skip.
-fn is_awaited(finding: &Finding, accepted: &AcceptedFindings) -> bool {
+fn is_answer_awaited(finding: &Finding, accepted: &AcceptedFindings) -> bool {
     finding.code == Code::BrokerNotAsked && !is_skipped(finding.subject.name_thing(), accepted)
 }
 
-fn find_mode(broker: &BrokerRegistration) -> BrokerMode {
+fn mode_of(broker: &BrokerRegistration) -> BrokerMode {
     match (watched_czxid(broker.incarnation_id), broker.is_migrating_zk_broker) {
         (Some(_), _) => BrokerMode::ZooKeeper,
         (None, true) => BrokerMode::Migration,
@@ -355,8 +370,11 @@ pub(crate) fn describe_findings(found: &[Finding]) -> Vec<String> {
 /// that one misconfigured controller does not make all of them look unhealthy.
 pub(crate) fn list_controller_differences(log: &dyn QuorumLog) -> Vec<String> {
     let quorum = log.quorum();
-    let is_relevant =
-        |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);
+    let is_relevant = |id: NodeId| match quorum.leader {
+        Some(leader) if leader == quorum.own => true,
+        Some(leader) => id == leader || id == quorum.own,
+        None => false,
+    };
     let members = quorum.members.iter().filter(|member| is_relevant(member.id));
     let announced = members.map(|member| (member.id, member.announcement.clone())).collect();
     controllers_with_other_settings(&announced, quorum.own).iter().map(ToString::to_string).collect()
@@ -382,13 +400,13 @@ mod tests {
         let check = SettingsCheck {
             security: ChannelSecurity::default(),
             inter_broker_listener: "ABSENT".to_owned(),
-            own: ControllerFacts::default(),
+            controller_facts: ControllerFacts::default(),
             answers: tokio::sync::Mutex::default(),
             last_comparison: Mutex::default(),
         };
         let image = image([broker(1, false, false), ZkMigrationState::PostMigration.to_record().into()]);
         for expected in [0, 0, 1] {
-            check.compare(&image, true).await;
+            check.compare(&image, BrokersToAsk::All).await;
             assert_eq!(check.last_comparison.lock().objections.len(), expected);
         }
     }

@@ -54,7 +54,8 @@ impl StoredOrder {
     /// Replaces the order in the log, or removes it if nothing is left to remember.
     ///
     /// # Errors
-    /// It names too many brokers, or this controller does not lead; then it may have been written all the same.
+    /// The order names too many brokers, or this controller does not lead. In the latter case the order may have been
+    /// written anyway.
     pub(crate) async fn write(&self, log: &dyn QuorumLog) -> Result<(), Failure> {
         let too_long =
             || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
@@ -88,7 +89,8 @@ impl StoredOrder {
         log.standing_order().map(|order| Self::uncompared_under(&order, &log.image())).unwrap_or_default()
     }
 
-    /// An order that can't be read may leave out any broker.
+    /// The uncompared brokers according to `order`. If it can't be read, it may have left out any broker, so all brokers
+    /// with replicas are returned.
     fn uncompared_under(order: &StandingOrder, image: &MetadataImage) -> BTreeSet<NodeId> {
         match Self::read(order) {
             Some(standing) => standing.uncompared,

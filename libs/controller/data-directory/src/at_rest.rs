@@ -39,7 +39,7 @@ impl LogAtRest {
     }
 }
 
-fn at_rest() -> Error {
+fn stopped_log_error() -> Error {
     Error::not_applied(ErrorKind::Unavailable, "this log belongs to controllers that have stopped")
 }
 
@@ -50,7 +50,7 @@ impl MetadataLog for LogAtRest {
     }
 
     fn append(&self, _append: AppendRequest) -> WriteReceipt {
-        WriteReceipt::refused(at_rest())
+        WriteReceipt::refused(stopped_log_error())
     }
 
     async fn end(&self) -> Result<Position> {
@@ -62,7 +62,7 @@ impl MetadataLog for LogAtRest {
     }
 
     async fn wait_for_commit(&self, _end_offset: Offset) -> Result<Offset> {
-        Err(at_rest())
+        Err(stopped_log_error())
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {

@@ -24,6 +24,9 @@ const LOCK: &str = ".lock";
 /// The mode of a data directory, because the log holds credentials.
 const PRIVATE: u32 = 0o700;
 
+/// The permission bits of the group and of other users.
+const GROUP_AND_OTHERS: u32 = 0o077;
+
 /// A formatted data directory of one controller of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataDir {
@@ -41,7 +44,8 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// The quorum of a directory that is not open: enough to compare, not to claim.
+    /// The quorum's membership as far as it is known while the log is not open. That is enough to compare the log with
+    /// ZooKeeper, but not to claim ZooKeeper.
     pub fn quorum(&self) -> Arc<dyn QuorumMembership> {
         let identity = QuorumIdentity { cluster_id: self.cluster_id.clone(), log_id: self.log_id.clone() };
         Arc::new(FixedQuorum::new(identity, BTreeSet::from([self.node_id])))
@@ -57,6 +61,7 @@ impl DataDir {
                 Failure::failed(format!("{} is a file", path.display())).next("name the controller's directory")
             );
         }
+
         let properties = KraftLog::properties(path).map_err(|error| {
             let step = match error.kind() {
                 ErrorKind::Corrupt => {
@@ -67,6 +72,7 @@ impl DataDir {
             explain_store_error(error).next(step)
         })?;
         let Some(properties) = properties else { return Ok(None) };
+
         let directory_id = properties.directory_id.ok_or_else(|| {
             Failure::failed(format!("{} has no directory.id", path.join("meta.properties").display()))
                 .why("it was formatted by an old version of Kafka")
@@ -121,17 +127,19 @@ impl DataDir {
             let found = found.check_identity(node_id, cluster_id)?;
             return create_private_dir(path).map(|()| found);
         }
+
         refuse_foreign_content(path)?;
         create_private_dir(path)?;
         KraftLog::format(path, node_id, cluster_id, metadata_version).map_err(|error| {
             describe_holder(path)
                 .unwrap_or_else(|| explain_store_error(error).while_doing(format!("can't format {}", path.display())))
         })?;
-        let made = Self::read(path)?.ok_or_else(|| {
+
+        let formatted = Self::read(path)?.ok_or_else(|| {
             Failure::failed(format!("{} was formatted, but has no meta.properties", path.display()))
                 .next("remove it, and try again")
         })?;
-        Ok(Self { is_new: true, ..made })
+        Ok(Self { is_new: true, ..formatted })
     }
 
     fn check_identity(self, node_id: NodeId, cluster_id: &str) -> Result<Self, Failure> {
@@ -173,10 +181,11 @@ impl DirectoryHold {
         if !was_used {
             return Ok(Self { _lock: None });
         }
-        let taken = DirectoryLock::take(path);
-        Ok(Self {
-            _lock: Some(taken.map_err(|error| describe_holder(path).unwrap_or_else(|| explain_store_error(error)))?),
-        })
+
+        match DirectoryLock::take(path) {
+            Ok(lock) => Ok(Self { _lock: Some(lock) }),
+            Err(error) => Err(describe_holder(path).unwrap_or_else(|| explain_store_error(error))),
+        }
     }
 }
 
@@ -199,8 +208,7 @@ pub fn describe_holder(path: &Path) -> Option<Failure> {
 pub fn create_private_dir(path: &Path) -> Result<(), Failure> {
     DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, &error))?;
     let mode = fs::metadata(path).map_err(|error| unusable(path, &error))?.permissions().mode();
-    // Neither the group nor other users have any permission.
-    if mode & 0o077 == 0 {
+    if mode & GROUP_AND_OTHERS == 0 {
         return Ok(());
     }
     fs::set_permissions(path, Permissions::from_mode(PRIVATE)).map_err(|error| {

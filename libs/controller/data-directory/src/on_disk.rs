@@ -22,7 +22,7 @@ use metadata_core::record::{ControlRecord, VersionedRecord, ZkMigrationState, Zk
 
 use crate::set_aside::is_handed_over;
 
-/// How many bytes of a torn end are read: more than any batch has.
+/// How many bytes of a torn end are read at most. No batch is as large as this.
 const TAIL_BYTES_MAX: u64 = 16 << 20;
 
 /// A log as it was read.
@@ -76,6 +76,7 @@ impl LogOnDisk {
                 if epochs.last().is_none_or(|(epoch, _)| *epoch < batch.header.epoch) {
                     epochs.push((batch.header.epoch, batch.header.base_offset));
                 }
+                // Skip the batches that the snapshot already contains.
                 if batch.header.end_offset() <= end.end_offset {
                     continue;
                 }
@@ -127,7 +128,9 @@ pub(crate) struct BatchCursor {
 impl BatchCursor {
     /// The batches from `from` (inclusive) on, until they have `records_max` records, or the log ends. Blocks on the disk.
     pub(crate) fn read_batches(&mut self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>, Failure> {
-        let until = Offset(from.0.saturating_add(records_max.max(1).try_into().unwrap_or(i64::MAX))).min(self.end);
+        let wanted_records = i64::try_from(records_max.max(1)).unwrap_or(i64::MAX);
+        let until = Offset(from.0.saturating_add(wanted_records)).min(self.end);
+
         let mut batches = Vec::new();
         while self.next < until {
             let Some(DumpItem::Batch(batch)) = self.dump.next().transpose().map_err(explain_store_error)? else {

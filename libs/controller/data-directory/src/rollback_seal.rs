@@ -34,7 +34,7 @@ pub struct RollbackSeal {
     pub begun_ms: i64,
     /// When it was done, in milliseconds since 1970; `None` while it may be unfinished.
     pub done_ms: Option<i64>,
-    /// The state of the migration when it was begun.
+    /// The state of the migration when the rollback was begun.
     #[serde(rename = "stage")]
     pub start_state: String,
     /// What `/controller_epoch` was set to.
@@ -115,8 +115,8 @@ impl RollbackSeal {
     /// The seal in a sentence.
     pub fn describe(&self) -> String {
         match self.done_ms {
-            Some(done) => format!("rolled back at {}; a new migration needs a new data directory", utc(done)),
-            None => format!("a rollback was begun at {} and may not be finished", utc(self.begun_ms)),
+            Some(done) => format!("rolled back at {}; a new migration needs a new data directory", format_utc(done)),
+            None => format!("a rollback was begun at {} and may not be finished", format_utc(self.begun_ms)),
         }
     }
 
@@ -131,6 +131,7 @@ impl RollbackSeal {
         if of_several && !seal.is_done() {
             return Ok(());
         }
+
         let path = data_dir.display();
         let next = if seal.is_done() {
             "name a new one in log.dirs; this one may be kept for its log, or removed".into()
@@ -149,15 +150,16 @@ impl RollbackSeal {
 /// because otherwise this user may just lack access to a folder above it.
 fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Failure {
     let nearest_visible = file.ancestors().find(|path| is_seen(path)).unwrap_or(file);
-    let failure = match error.kind() {
-        io::ErrorKind::PermissionDenied if nearest_visible != file => {
-            Failure::failed(format!("{} can't be entered", nearest_visible.display())).because(error)
-        }
-        _ if nearest_visible != file => Failure::failed(format!("{} can't be read", file.display())).because(error),
-        _ => Failure::failed(format!("{} can't be read", file.display()))
+    let failure = if nearest_visible == file {
+        Failure::failed(format!("{} can't be read", file.display()))
             .because(error)
-            .why("it exists, so a rollback of this data directory was begun"),
+            .why("it exists, so a rollback of this data directory was begun")
+    } else if error.kind() == io::ErrorKind::PermissionDenied {
+        Failure::failed(format!("{} can't be entered", nearest_visible.display())).because(error)
+    } else {
+        Failure::failed(format!("{} can't be read", file.display())).because(error)
     };
+
     let step = match error.kind() {
         io::ErrorKind::PermissionDenied => "run this as the user who runs the controller, or give this user access",
         _ => "fix the problem, then run this again",
@@ -166,7 +168,7 @@ fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Pat
 }
 
 /// Formats milliseconds since 1970 as a date.
-fn utc(ms: i64) -> String {
+fn format_utc(ms: i64) -> String {
     let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
     time.format("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
@@ -184,16 +186,16 @@ impl SealKeeper {
         Self { data_dir: data_dir.to_owned(), voters }
     }
 
-    fn present(&self) -> Result<Option<RollbackSeal>> {
+    fn read_seal(&self) -> Result<Option<RollbackSeal>> {
         RollbackSeal::read(&self.data_dir)
             .map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))
     }
 
     fn write(&self, seal: &RollbackSeal) -> Result<()> {
-        seal.write(&self.data_dir).map_err(|error| self.unwritten(error))
+        seal.write(&self.data_dir).map_err(|error| self.write_error(error))
     }
 
-    fn unwritten(&self, error: io::Error) -> Error {
+    fn write_error(&self, error: io::Error) -> Error {
         let file = self.data_dir.join(ROLLBACK_FILE);
         Error::not_applied(
             ErrorKind::Unavailable,
@@ -230,14 +232,14 @@ impl SealKeeper {
             voters: self.voters.iter().map(|id| id.0).collect(),
             kept: Vec::new(),
         };
-        Ok(self.present()?.unwrap_or_else(fresh))
+        Ok(self.read_seal()?.unwrap_or_else(fresh))
     }
 }
 
 #[async_trait]
 impl RollbackKeeper for SealKeeper {
     async fn read_progress(&self) -> Result<RollbackProgress> {
-        match self.present()? {
+        match self.read_seal()? {
             None => Ok(RollbackProgress::NotBegun),
             Some(seal) if seal.is_done() => Ok(RollbackProgress::Sealed),
             Some(_) => Ok(RollbackProgress::Begun),
@@ -256,7 +258,7 @@ impl RollbackKeeper for SealKeeper {
     async fn abandon(&self) -> Result<()> {
         let removed = fs::remove_file(self.data_dir.join(ROLLBACK_FILE));
         match removed.and_then(|()| File::open(&self.data_dir)?.sync_all()) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.unwritten(error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.write_error(error)),
             _ => Ok(()),
         }
     }
@@ -371,7 +373,7 @@ mod tests {
             (1_709_251_199_999, "2024-02-29 23:59:59 UTC"),
             (4_107_542_400_000, "2100-03-01 00:00:00 UTC"),
         ] {
-            assert_eq!(utc(ms), text);
+            assert_eq!(format_utc(ms), text);
         }
     }
 }

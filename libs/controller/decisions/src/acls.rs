@@ -59,8 +59,8 @@ pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) ->
     let mut decided = ControllerResult::answer(Vec::with_capacity(entries.len()));
     for (id, entry) in entries {
         let outcome = check(entry).and_then(|()| {
-            let known = image.acls().entries_for_pattern(&entry.pattern).any(|(_, present)| present.as_ref() == entry);
-            if known || added.contains(entry) {
+            let exists = image.acls().entries_for_pattern(&entry.pattern).any(|(_, present)| present.as_ref() == entry);
+            if exists || added.contains(entry) {
                 return Ok(());
             }
             let record = entry.to_record(*id).into();
@@ -117,27 +117,30 @@ impl AclFilter {
 
     /// Whether the filter matches this entry.
     pub fn matches(&self, entry: &AccessControlEntry) -> bool {
-        let code = |wanted: i8, present: i8| wanted == ANY || wanted == present;
-        let text = |wanted: &Option<String>, present: &str| wanted.as_ref().is_none_or(|wanted| wanted == present);
+        let matches_code = |wanted: i8, present: i8| wanted == ANY || wanted == present;
+        let matches_text =
+            |wanted: &Option<String>, present: &str| wanted.as_ref().is_none_or(|wanted| wanted == present);
         let matches_resource =
-            code(self.resource_type, entry.pattern.resource_type) && self.matches_pattern(&entry.pattern);
-        let matches_client = || text(&self.principal, &entry.principal) && text(&self.host, &entry.host);
-        let matches_right = code(self.operation, entry.operation) && code(self.permission_type, entry.permission_type);
+            matches_code(self.resource_type, entry.pattern.resource_type) && self.matches_pattern(&entry.pattern);
+        let matches_client =
+            || matches_text(&self.principal, &entry.principal) && matches_text(&self.host, &entry.host);
+        let matches_right =
+            matches_code(self.operation, entry.operation) && matches_code(self.permission_type, entry.permission_type);
         matches_resource && matches_right && matches_client()
     }
 
     fn matches_pattern(&self, pattern: &ResourcePattern) -> bool {
-        let exact = |name: &str| *pattern.name == *name;
+        let has_name = |name: &str| *pattern.name == *name;
         match (&self.resource_name, self.pattern_type) {
             (None, ANY | MATCH) => true,
             (None, wanted) => wanted == pattern.pattern_type,
-            (Some(name), ANY) => exact(name),
+            (Some(name), ANY) => has_name(name),
             (Some(name), MATCH) => match PatternType::from_code(pattern.pattern_type) {
-                Some(PatternType::Literal) => exact(name) || &*pattern.name == WILDCARD,
+                Some(PatternType::Literal) => has_name(name) || &*pattern.name == WILDCARD,
                 Some(PatternType::Prefixed) => name.starts_with(&*pattern.name),
                 None => false,
             },
-            (Some(name), wanted) => wanted == pattern.pattern_type && exact(name),
+            (Some(name), wanted) => wanted == pattern.pattern_type && has_name(name),
         }
     }
 }
@@ -160,14 +163,19 @@ pub(crate) type AclDeletionResults = Vec<Result<Vec<AccessControlEntry>, ApiErro
 
 /// Deletes the entries that the filters match.
 pub fn delete(image: &MetadataImage, filters: &[AclFilter]) -> ControllerResult<AclDeletionResults> {
-    let mut gone: BTreeSet<AclId> = BTreeSet::new();
+    let mut deleted: BTreeSet<AclId> = BTreeSet::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(filters.len()));
     for filter in filters {
         let outcome = find(image, filter).and_then(|matching| {
             super::check_record_count(decided.records.len() + matching.len())?;
-            let fresh = matching.iter().filter(|(id, _)| gone.insert(*id)).map(|(id, _)| *id).collect::<Vec<_>>();
-            let record = |id| RemoveAccessControlEntryRecord { id, ..RemoveAccessControlEntryRecord::default() }.into();
-            decided.records.extend(fresh.into_iter().map(record));
+            for (id, _) in &matching {
+                // Several filters may match the same entry, which must be removed only once.
+                if deleted.insert(*id) {
+                    let record =
+                        RemoveAccessControlEntryRecord { id: *id, ..RemoveAccessControlEntryRecord::default() };
+                    decided.records.push(record.into());
+                }
+            }
             Ok(matching.into_iter().map(|(_, entry)| entry.clone()).collect())
         });
         decided.answer.push(outcome);

@@ -44,51 +44,53 @@ pub struct ConfigAlteration {
 /// The result for each resource, in the order of the request.
 pub type ConfigResults = Vec<Result<(), ApiError>>;
 
-/// Decides about all resources of a request. A refused one does not affect the others. `controllers` have configs, as
-/// brokers do.
+/// Decides about all resources of a request. A refused one does not affect the others. `controllers` are the ids of the
+/// controllers, which can have dynamic configs just like brokers.
 pub fn alter_configs(
     image: &MetadataImage,
     defaults: &TopicDefaults,
     controllers: &BTreeSet<NodeId>,
     wanted: &[ConfigAlteration],
 ) -> ControllerResult<ConfigResults> {
-    let alter = |alteration: &ConfigAlteration| {
+    let decide = |alteration: &ConfigAlteration| {
         // As in `ConfigurationControlManager.validateAlterConfig`: an invalid name is reported before a missing
         // resource.
         let node = check_name(&alteration.resource)?;
-        let records = alter(image, defaults, alteration)?;
+        let records = alter_resource(image, defaults, alteration)?;
         check_exists(image, controllers, &alteration.resource, node)?;
         Ok((records, ()))
     };
-    super::decide_each(wanted, |alteration| alteration.resource.clone(), alter)
+    super::decide_each(wanted, |alteration| alteration.resource.clone(), decide)
 }
 
-fn alter(
+fn alter_resource(
     image: &MetadataImage,
     defaults: &TopicDefaults,
     wanted: &ConfigAlteration,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let invalid = |reason: ConfigRefusal| ApiError::new(KafkaError::InvalidConfig, reason.to_string());
-    let none = BTreeMap::new();
-    let before = image.config(&wanted.resource).unwrap_or(&none);
+    let no_configs = BTreeMap::new();
+    let before = image.config(&wanted.resource).unwrap_or(&no_configs);
     let mut after = before.clone();
     let mut records = Vec::new();
-    let mut named = BTreeSet::new();
+    let mut named_keys = BTreeSet::new();
+
     let mut change = |key: &str, value: Option<String>, after: &mut BTreeMap<String, String>| {
-        // Brokers reload some of their settings when the same value is written again (KAFKA-14136).
-        let unchanged =
-            before.get(key) == value.as_ref() && wanted.resource.resource_type != ConfigResourceType::Broker;
+        // A broker's config is written even if its value is the same, because that makes the broker reload some of its
+        // settings (KAFKA-14136).
+        let needs_record =
+            before.get(key) != value.as_ref() || wanted.resource.resource_type == ConfigResourceType::Broker;
         match &value {
             Some(value) => after.insert(key.to_owned(), value.clone()),
             None => after.remove(key),
         };
-        if !unchanged {
+        if needs_record {
             records.push(config_record(&wanted.resource, key, value));
         }
     };
 
     for (key, op) in &wanted.ops {
-        if !named.insert(key) {
+        if !named_keys.insert(key) {
             return Err(ApiError::new(KafkaError::InvalidRequest, format!("config {key} is in the request twice")));
         }
         let current = before.get(key).map(String::as_str);
@@ -107,15 +109,16 @@ fn alter(
     }
 
     if wanted.replaces_all {
-        for key in before.keys().filter(|key| !named.contains(key)) {
+        for key in before.keys().filter(|key| !named_keys.contains(key)) {
             change(key, None, &mut after);
         }
     }
-    check(image, defaults, wanted, before, &after).map_err(invalid)?;
+
+    check_new_configs(image, defaults, wanted, before, &after).map_err(invalid)?;
     Ok(records)
 }
 
-fn check(
+fn check_new_configs(
     image: &MetadataImage,
     defaults: &TopicDefaults,
     wanted: &ConfigAlteration,
@@ -158,6 +161,7 @@ fn check_topic(
             let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
             return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
+
         // Only brokers before Kafka 3.0 still obey `message.format.version`.
         let is_obeyed = defaults.newest_message_format.is_some_and(ProtocolVersion::is_before_3_0);
         if is_obeyed
@@ -170,6 +174,7 @@ fn check_topic(
             return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
     }
+
     check_topic_configs(before, after, &defaults.inherited(image), defaults.remote_storage)?;
     check_for_target(defaults.target, ConfigResourceType::Topic, before, after)
 }
@@ -195,7 +200,8 @@ fn check_for_target(
     Ok(())
 }
 
-/// Whether the resource's name is valid, and the node that it names, if any (`ControllerConfigurationValidator`).
+/// Checks that the resource's name is valid, and returns the node that it names, if any
+/// (`ControllerConfigurationValidator`).
 fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, ApiError> {
     let name = &resource.name;
     let invalid = |why: String| Err(ApiError::new(KafkaError::InvalidRequest, why));
@@ -219,7 +225,7 @@ fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, ApiError> {
     }
 }
 
-/// Whether the resource exists (`QuorumController.ConfigResourceExistenceChecker`).
+/// Checks that the resource exists (`QuorumController.ConfigResourceExistenceChecker`).
 fn check_exists(
     image: &MetadataImage,
     controllers: &BTreeSet<NodeId>,

@@ -10,7 +10,7 @@
 //! | INELIGIBLE_REPLICA | a restarted broker fetches before it is unfenced | 2.8 to 3.1, which send version 0 |
 //! | FENCED_LEADER_EPOCH | it got a new epoch while its request was under way, and has queued the same change again | 2.8, which mistakes the answer for the answer to the queued request, and drops that request |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_common::KafkaError;
 use metadata_core::id::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
@@ -40,11 +40,12 @@ pub(crate) type IsrChangeResult = Result<PartitionRegistration, KafkaError>;
 /// The result for every partition of a request, in its order.
 pub type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
 
-/// Decides about all partitions in a leader's request, which has this `version`.
+/// Decides about all partitions in a leader's AlterPartition request. `version` is the request's version.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH: the broker is not registered with this epoch. NOT_CONTROLLER: in version 0, the leader knows a
-/// newer state than this controller. The whole request fails, because it would not ask again if only one partition did.
+/// newer state than this controller. The whole request fails, because the leader would not retry after an error for a
+/// single partition.
 pub fn alter_partitions(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
@@ -64,13 +65,13 @@ pub fn alter_partitions(
         let decision = find_current(image, &changed, *place)
             .and_then(|current| decide_change(fitness, broker, *place, current, wanted, version));
         let outcome = match decision {
-            Ok(IsrDecision { record: None, then, .. }) => Ok(then),
-            Ok(IsrDecision { record: Some(record), then, error }) => {
+            Ok(IsrDecision { record: None, updated, .. }) => Ok(updated),
+            Ok(IsrDecision { record: Some(record), updated, error }) => {
                 decided.records.push(record.into());
-                changed.insert(*place, then.clone());
+                changed.insert(*place, updated.clone());
                 match error {
                     Some(error) => Err(error),
-                    None => Ok(then),
+                    None => Ok(updated),
                 }
             }
             Err(error) => Err(error),
@@ -88,7 +89,7 @@ struct IsrDecision {
     /// `None` if the partition has the requested state already.
     record: Option<PartitionChangeRecord>,
     /// The partition's state afterwards.
-    then: PartitionRegistration,
+    updated: PartitionRegistration,
     /// What the leader gets instead of that state, although the record is written.
     error: Option<KafkaError>,
 }
@@ -113,26 +114,29 @@ fn decide_change(
     version: i16,
 ) -> Result<IsrDecision, KafkaError> {
     let image = fitness.image;
-    if let Err(error) = check(fitness, broker, current, wanted) {
+    if let Err(error) = check_change(fitness, broker, current, wanted) {
         let stops_asking = match error {
             KafkaError::InvalidUpdateVersion => true,
             KafkaError::IneligibleReplica => version == 0,
             KafkaError::FencedLeaderEpoch => {
-                version == 0 && current.leader == Some(broker) && !has_isr(current, wanted)
+                version == 0 && current.leader == Some(broker) && !has_requested_isr(current, wanted)
             }
             _ => false,
         };
-        if !(stops_asking && needs_new_epoch(image, current)) {
+        let must_raise_leader_epoch = stops_asking && needs_new_epoch(image, current);
+        if !must_raise_leader_epoch {
             return Err(error);
         }
+
+        // A record that names the current leader raises the leader epoch. See the table at the top of this file.
         let record = PartitionChangeRecord {
             topic_id: place.topic_id,
             partition_id: place.partition,
             leader: broker,
             ..Default::default()
         };
-        let then = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
-        return Ok(IsrDecision { record: Some(record), then, error: Some(KafkaError::FencedLeaderEpoch) });
+        let updated = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+        return Ok(IsrDecision { record: Some(record), updated, error: Some(KafkaError::FencedLeaderEpoch) });
     }
 
     let fitness = fitness.of_partition(current);
@@ -141,15 +145,16 @@ fn decide_change(
     change.recovery = wanted.recovery;
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     let Some(record) = change.build() else {
-        return Ok(IsrDecision { record: None, then: current.clone(), error: None });
+        return Ok(IsrDecision { record: None, updated: current.clone(), error: None });
     };
-    let then = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+
+    let updated = current.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
     // A reassignment has finished and removed the leader.
-    let error = (then.leader != current.leader).then_some(KafkaError::NewLeaderElected);
-    Ok(IsrDecision { record: Some(record), then, error })
+    let error = (updated.leader != current.leader).then_some(KafkaError::NewLeaderElected);
+    Ok(IsrDecision { record: Some(record), updated, error })
 }
 
-fn has_isr(current: &PartitionRegistration, wanted: &IsrChange) -> bool {
+fn has_requested_isr(current: &PartitionRegistration, wanted: &IsrChange) -> bool {
     wanted.isr.len() == current.isr.len() && wanted.isr.iter().all(|(id, _)| current.isr.contains(id))
 }
 
@@ -163,7 +168,7 @@ fn map_error_for_version(error: KafkaError, version: i16) -> KafkaError {
     }
 }
 
-fn check(
+fn check_change(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     current: &PartitionRegistration,
@@ -183,28 +188,27 @@ fn check(
         return Err(KafkaError::InvalidUpdateVersion);
     }
 
-    let recovering = wanted.recovery == LeaderRecoveryState::Recovering;
-    let mut ids: Vec<NodeId> = wanted.isr.iter().map(|(id, _)| *id).collect();
-    let replicas_only = ids.iter().all(|id| current.replicas.contains(id));
-    let alone = ids.len() == 1;
-    ids.sort_unstable();
-    let distinct = ids.windows(2).all(|two| two[0] != two[1]);
-    let recovers_again = recovering && current.leader_recovery_state == LeaderRecoveryState::Recovered;
-    let is_valid_isr = replicas_only && distinct && ids.contains(&broker);
-    let recovers_with_followers = recovering && !alone;
+    let members: BTreeSet<NodeId> = wanted.isr.iter().map(|(id, _)| *id).collect();
+    let has_only_replicas = members.iter().all(|id| current.replicas.contains(id));
+    let has_duplicates = members.len() < wanted.isr.len();
+    let is_valid_isr = has_only_replicas && !has_duplicates && members.contains(&broker);
+
+    let is_recovering = wanted.recovery == LeaderRecoveryState::Recovering;
+    let recovers_again = is_recovering && current.leader_recovery_state == LeaderRecoveryState::Recovered;
+    let recovers_with_followers = is_recovering && wanted.isr.len() != 1;
     if !is_valid_isr || recovers_again || recovers_with_followers {
         return Err(KafkaError::InvalidRequest);
     }
 
-    let of_partition = fitness.of_partition(current);
-    let eligible = |(id, epoch): &(NodeId, Option<BrokerEpoch>)| {
+    let partition_fitness = fitness.of_partition(current);
+    let is_eligible = |(id, epoch): &(NodeId, Option<BrokerEpoch>)| {
         let registered = fitness.image.cluster().broker(*id);
-        let same_process = registered.is_some_and(|registered| epoch.is_none_or(|epoch| epoch == registered.epoch));
+        let is_same_process = registered.is_some_and(|registered| epoch.is_none_or(|epoch| epoch == registered.epoch));
         // A replica that is already in the ISR need only be fit to stay, not fit to lead.
-        let may_remain = || current.isr.contains(id) && of_partition.may_stay(*id);
-        same_process && (of_partition.may_lead(*id) || may_remain())
+        let may_remain = || current.isr.contains(id) && partition_fitness.may_stay(*id);
+        is_same_process && (partition_fitness.may_lead(*id) || may_remain())
     };
-    if wanted.isr.iter().all(eligible) { Ok(()) } else { Err(KafkaError::IneligibleReplica) }
+    if wanted.isr.iter().all(is_eligible) { Ok(()) } else { Err(KafkaError::IneligibleReplica) }
 }
 
 #[cfg(test)]

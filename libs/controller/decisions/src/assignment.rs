@@ -65,10 +65,13 @@ pub(crate) fn check_consecutive(
             return refuse(format!("partition {} is assigned twice", assignment.partition));
         }
     }
-    if let Some((expected, (found, _))) =
-        (first..).zip(&by_partition).find(|(expected, (found, _))| *expected != found.0)
-    {
-        return refuse(format!("partition {found} is assigned, but partition {expected} is not: none may be left out"));
+
+    for (expected, found) in (first..).zip(by_partition.keys()) {
+        if found.0 != expected {
+            return refuse(format!(
+                "partition {found} is assigned, but partition {expected} is not: none may be left out"
+            ));
+        }
     }
     Ok(by_partition.into_values().map(<[NodeId]>::to_vec).collect())
 }

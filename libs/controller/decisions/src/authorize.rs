@@ -68,7 +68,7 @@ codes! {
 pub struct AclAuthorizer {
     /// The principals that may do everything: `super.users`.
     pub super_users: BTreeSet<KafkaPrincipal>,
-    /// Whether anything is allowed that no entry is about: `allow.everyone.if.no.acl.found`.
+    /// Whether everyone may access a resource that has no entries: `allow.everyone.if.no.acl.found`.
     pub allow_everyone_if_no_acl_found: bool,
 }
 
@@ -84,12 +84,12 @@ pub struct AclAction<'a> {
 }
 
 impl<'a> AclAction<'a> {
-    /// On the cluster.
+    /// An operation on the cluster.
     pub fn on_cluster(operation: Operation) -> Self {
         Self { operation, resource_type: ResourceType::Cluster, name: CLUSTER_NAME }
     }
 
-    /// On a topic.
+    /// An operation on a topic.
     pub fn on_topic(operation: Operation, name: &'a str) -> Self {
         Self { operation, resource_type: ResourceType::Topic, name }
     }
@@ -111,7 +111,7 @@ impl AclAuthorizer {
         let host = format_java_host_address(host);
         // `User:*` stands for every principal, even if it is not a user
         // (`StandardAuthorizerData.WILDCARD_KAFKA_PRINCIPAL`).
-        let concerns = |entry: &AccessControlEntry| {
+        let applies_to_caller = |entry: &AccessControlEntry| {
             let concerns_principal = *entry.principal == *who || &*entry.principal == ANY_USER;
             concerns_principal && (*entry.host == *host || &*entry.host == WILDCARD)
         };
@@ -123,10 +123,14 @@ impl AclAuthorizer {
                 has_any_entry = true;
                 let Some(operation) = Operation::from_code(entry.operation) else { continue };
                 match PermissionType::from_code(entry.permission_type) {
-                    Some(PermissionType::Deny) if concerns(entry) && is_denied_by(action.operation, operation) => {
+                    Some(PermissionType::Deny)
+                        if applies_to_caller(entry) && is_denied_by(action.operation, operation) =>
+                    {
                         return false;
                     }
-                    Some(PermissionType::Allow) if concerns(entry) && is_allowed_by(action.operation, operation) => {
+                    Some(PermissionType::Allow)
+                        if applies_to_caller(entry) && is_allowed_by(action.operation, operation) =>
+                    {
                         allowed = true;
                     }
                     _ => {}

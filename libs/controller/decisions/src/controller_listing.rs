@@ -12,9 +12,9 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, LISTED_CONTROLLER_EPOCH, ListenerEndpoint, MetadataImage};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
 
-/// The records that make the log list controller `active` while the cluster has brokers of both kinds, and no other
-/// controller at any time. `relays` has its addresses by the name of the brokers' listener; it is empty if the
-/// controller has no relay listeners.
+/// The records that bring the log's list of controllers up to date. Controller `active` is listed while the cluster has
+/// brokers of both kinds, and any other controller is removed. `relays` has the addresses of `active` by the name of
+/// the brokers' listener; it is empty if the controller has no relay listeners.
 ///
 /// The controller is listed only at those listeners. At the others, brokers in ZooKeeper mode give a broker's address
 /// for it. We don't copy that, because clients that check a node's id (KIP-1242) could then never finish a request that

@@ -32,17 +32,21 @@ pub fn create_partitions(
     charge: MutationCharge<'_>,
 ) -> ControllerResult<NewPartitionsResults> {
     let placer = ReplicaPlacer::from_image(fitness.image);
-    super::decide_each(wanted, |growth| growth.name.clone(), |growth| Ok((grow(fitness, &placer, growth, charge)?, ())))
+    super::decide_each(
+        wanted,
+        |request| request.name.clone(),
+        |request| Ok((add_partitions(fitness, &placer, request, charge)?, ())),
+    )
 }
 
-fn grow(
+fn add_partitions(
     fitness: &ClusterFitness<'_>,
     placer: &ReplicaPlacer,
-    growth: &NewPartitions,
+    request: &NewPartitions,
     charge: MutationCharge<'_>,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let image = fitness.image;
-    let name = &growth.name;
+    let name = &request.name;
     let refuse = |error, why: String| Err(ApiError::new(error, why));
     let Some(topic_id) = image.topics().id(name) else {
         return refuse(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}"));
@@ -52,19 +56,22 @@ fn grow(
     let next = image.topics().partitions(topic_id).map(|(id, _)| id.0.saturating_add(1)).max().unwrap_or(0);
     let first = image.topics().partitions(topic_id).next();
     let replication_factor = first.map_or(1, |(_, first)| first.replicas.len());
-    if growth.total <= next {
+    if request.total <= next {
         let why = format!(
             "topic {name} has {next} partitions, which can't be changed to {}: the number can only grow",
-            growth.total
+            request.total
         );
         return refuse(KafkaError::InvalidPartitions, why);
     }
 
-    let more = usize::try_from(growth.total - next).unwrap_or(usize::MAX);
-    super::check_record_count(more)?;
-    let replicas = match &growth.assignments {
-        Some(assigned) if assigned.len() != more => {
-            let why = format!("{more} partitions are to be added to topic {name}, but {} are assigned", assigned.len());
+    let added_count = usize::try_from(request.total - next).unwrap_or(usize::MAX);
+    super::check_record_count(added_count)?;
+    let replicas = match &request.assignments {
+        Some(assigned) if assigned.len() != added_count => {
+            let why = format!(
+                "{added_count} partitions are to be added to topic {name}, but {} are assigned",
+                assigned.len()
+            );
             return refuse(KafkaError::InvalidReplicaAssignment, why);
         }
         Some(assigned) => {
@@ -77,12 +84,12 @@ fn grow(
         None => {
             let start = start_index(topic_id);
             let placed =
-                (next..growth.total).map(|number| placer.place(PartitionId(number), start, replication_factor));
+                (next..request.total).map(|number| placer.place(PartitionId(number), start, replication_factor));
             placed.collect::<Result<_, _>>()?
         }
     };
 
-    charge(more)?;
+    charge(added_count)?;
     let numbered = (next..).map(PartitionId).zip(replicas);
     numbered.map(|(partition, replicas)| new_partition(fitness, topic_id, partition, replicas)).collect()
 }

@@ -19,6 +19,12 @@ use super::mutation_quota::MutationCharge;
 use super::partition::{BrokerFitness as _, new_directories};
 use super::topic_name::TakenNames;
 
+/// The number of partitions in a request that does not specify one (Kafka: `CreateTopicsRequest.NO_NUM_PARTITIONS`).
+const NO_NUM_PARTITIONS: i32 = -1;
+
+/// The replication factor in a request that does not specify one (Kafka: `CreateTopicsRequest.NO_REPLICATION_FACTOR`).
+const NO_REPLICATION_FACTOR: i16 = -1;
+
 /// Defaults for topics that are created without these values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicDefaults {
@@ -111,12 +117,12 @@ pub fn create_topics(
         |topic| {
             taken.check(&topic.name)?;
             check_name(&topic.name)?;
-            create(fitness, &placer, defaults, topic, charge)
+            create_topic(fitness, &placer, defaults, topic, charge)
         },
     )
 }
 
-fn create(
+fn create_topic(
     fitness: &ClusterFitness<'_>,
     placer: &ReplicaPlacer,
     defaults: &TopicDefaults,
@@ -126,9 +132,9 @@ fn create(
     let image = fitness.image;
     let configs = new_topic_configs(image, defaults, &topic.configs)?;
     let replicas = if topic.assignments.is_empty() {
-        placed(placer, defaults, topic)?
+        place_replicas(placer, defaults, topic)?
     } else {
-        if topic.partitions != -1 || topic.replication_factor != -1 {
+        if topic.partitions != NO_NUM_PARTITIONS || topic.replication_factor != NO_REPLICATION_FACTOR {
             let why = "with assigned replicas, the numbers of partitions and of replicas must be -1";
             return Err(ApiError::new(KafkaError::InvalidRequest, why));
         }
@@ -158,9 +164,13 @@ fn create(
 }
 
 /// Places the replicas of each partition, if they are not assigned by hand.
-fn placed(placer: &ReplicaPlacer, defaults: &TopicDefaults, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
+fn place_replicas(
+    placer: &ReplicaPlacer,
+    defaults: &TopicDefaults,
+    topic: &NewTopic,
+) -> Result<Vec<Vec<NodeId>>, ApiError> {
     let replicas = match topic.replication_factor {
-        -1 => defaults.replication_factor,
+        NO_REPLICATION_FACTOR => defaults.replication_factor,
         1.. => topic.replication_factor,
         other => {
             let why = format!("a partition can't have {other} replicas: ask for 1 or more, or -1 for the default");
@@ -168,7 +178,7 @@ fn placed(placer: &ReplicaPlacer, defaults: &TopicDefaults, topic: &NewTopic) ->
         }
     };
     let partitions = match topic.partitions {
-        -1 => defaults.partitions,
+        NO_NUM_PARTITIONS => defaults.partitions,
         1.. => topic.partitions,
         other => {
             let why =
@@ -176,7 +186,8 @@ fn placed(placer: &ReplicaPlacer, defaults: &TopicDefaults, topic: &NewTopic) ->
             return Err(ApiError::new(KafkaError::InvalidPartitions, why));
         }
     };
-    // Check the limit before any of them is placed.
+
+    // Check the limit first, so that a huge number of partitions is refused before any work is done.
     super::check_record_count(usize::try_from(partitions).unwrap_or(usize::MAX))?;
     let start = start_index(topic.id);
     let replicas = usize::try_from(replicas).unwrap_or_default();

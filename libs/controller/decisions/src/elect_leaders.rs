@@ -11,7 +11,7 @@ use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationSt
 use super::ControllerResult;
 use super::elections::{ClusterFitness, raises_epoch_for_old_brokers};
 use super::partition::{BrokerFitness as _, ElectionScope, PartitionChangeBuilder};
-use super::reassign::find;
+use super::reassign::find_partition;
 
 /// The kind of election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,8 @@ pub enum ElectionType {
 /// The result for a partition.
 pub type ElectionResult = (String, PartitionId, Result<(), ApiError>);
 
-/// Elects leaders for these partitions. If none are given, it does so for all that need one, and reports only those.
+/// Elects leaders for these partitions. If `partitions` is `None`, it elects leaders for all partitions that need an
+/// election, and reports only those.
 pub fn elect_leaders(
     fitness: &ClusterFitness<'_>,
     wanted: ElectionType,
@@ -33,7 +34,7 @@ pub fn elect_leaders(
 ) -> ControllerResult<Vec<ElectionResult>> {
     let mut decided = ControllerResult::answer(Vec::new());
     let mut elect = |topic: &str, partition: PartitionId, is_scanning_all: bool| {
-        let change = find(fitness, topic, partition)
+        let change = find_partition(fitness, topic, partition)
             .and_then(|(place, current)| elect_partition_leader(fitness, wanted, place, current));
         let change = change.and_then(|record| super::check_record_count(decided.records.len() + 1).map(|()| record));
         let outcome = match change {
@@ -46,6 +47,7 @@ pub fn elect_leaders(
         };
         decided.answer.push((topic.to_owned(), partition, outcome));
     };
+
     match partitions {
         Some(partitions) => {
             for (topic, partition) in partitions {
@@ -66,7 +68,8 @@ pub fn elect_leaders(
 
 /// Restores preferred leaders without a request. During the migration a broker gets its partitions back only if others
 /// lead more than `imbalance_percent` of them, as under ZooKeeper's controller
-/// (`KafkaController.checkAndTriggerAutoLeaderRebalance`). KRaft has no such threshold. The `unreachable` brokers get none.
+/// (`KafkaController.checkAndTriggerAutoLeaderRebalance`). KRaft has no such threshold. The `unreachable` brokers get
+/// no partitions back.
 pub fn rebalance_leaders(
     fitness: &ClusterFitness<'_>,
     imbalance_percent: i32,
@@ -84,6 +87,7 @@ pub fn rebalance_leaders(
             led_by_others.push((place, current));
         }
     }
+
     let imbalanced = by_preferred.into_values().filter(|(count, led_by_others)| {
         let lost = i64::try_from(led_by_others.len()).unwrap_or(i64::MAX);
         !has_threshold || lost.saturating_mul(100) > count * i64::from(imbalance_percent)
@@ -125,11 +129,11 @@ fn elect_partition_leader(
     current: &PartitionRegistration,
 ) -> Result<PartitionChangeRecord, ApiError> {
     let preferred = current.replicas.first().copied();
-    let needless = match wanted {
+    let has_such_a_leader = match wanted {
         ElectionType::Preferred => current.leader.is_some() && current.leader == preferred,
         ElectionType::Unclean => current.leader.is_some(),
     };
-    if needless {
+    if has_such_a_leader {
         return Err(ApiError::new(KafkaError::ElectionNotNeeded, "this partition already has such a leader"));
     }
 
@@ -139,8 +143,8 @@ fn elect_partition_leader(
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     match wanted {
         ElectionType::Preferred => {
-            let able = preferred.filter(|id| current.isr.contains(id) && fitness.may_lead(*id));
-            if able.is_none() {
+            let is_available = preferred.is_some_and(|id| current.isr.contains(&id) && fitness.may_lead(id));
+            if !is_available {
                 let why = "the preferred leader is not in sync, or its broker is down";
                 return Err(ApiError::new(KafkaError::PreferredLeaderNotAvailable, why));
             }

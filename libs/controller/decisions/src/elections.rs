@@ -15,7 +15,7 @@ use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationSt
 use super::partition::{BrokerFitness, ElectionScope, PartitionChangeBuilder, new_directory};
 
 /// The config that allows a replica to lead that is not in sync.
-const UNCLEAN: &str = "unclean.leader.election.enable";
+const UNCLEAN_ELECTION_ENABLE: &str = "unclean.leader.election.enable";
 
 /// The brokers that are alive in ZooKeeper mode: those in `/brokers/ids`. While that can't be read (`znode_ids` is `None`),
 /// they are all that are registered in ZooKeeper mode.
@@ -50,14 +50,14 @@ pub struct ClusterFitness<'a> {
 }
 
 impl BrokerFitness for ClusterFitness<'_> {
-    /// Whether it is registered, unfenced, and not shutting down.
+    /// Whether the broker is registered, unfenced, and not shutting down.
     fn may_lead(&self, id: NodeId) -> bool {
         let broker = self.image.cluster().broker(id);
         broker.is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
     }
 
-    /// Apart from brokers that may lead, this includes live brokers in ZooKeeper mode that are fenced: right after the
-    /// copy all are, until they have read the log, and they keep leading.
+    /// True for brokers that may lead, and also for live brokers in ZooKeeper mode that are fenced. Right after the
+    /// copy all brokers may still be fenced, and they must not lose their partitions because of that.
     fn may_stay(&self, id: NodeId) -> bool {
         if self.may_lead(id) {
             return true;
@@ -81,8 +81,8 @@ impl BrokerFitness for ClusterFitness<'_> {
 impl<'a> ClusterFitness<'a> {
     /// The fitness for one partition: a replica in a failed log directory counts like one on a dead broker (KIP-858,
     /// `ClusterControlManager.hasOnlineDir`).
-    pub(crate) fn of_partition(self, now: &'a PartitionRegistration) -> PartitionFitness<'a> {
-        PartitionFitness { cluster: self, now }
+    pub(crate) fn of_partition(self, partition: &'a PartitionRegistration) -> PartitionFitness<'a> {
+        PartitionFitness { cluster: self, partition }
     }
 }
 
@@ -90,13 +90,15 @@ impl<'a> ClusterFitness<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PartitionFitness<'a> {
     cluster: ClusterFitness<'a>,
-    now: &'a PartitionRegistration,
+    partition: &'a PartitionRegistration,
 }
 
 impl PartitionFitness<'_> {
     fn is_online(&self, id: NodeId) -> bool {
-        let place = self.now.replicas.iter().position(|replica| *replica == id);
-        let Some(directory) = place.and_then(|place| self.now.directories.get(place)).copied() else { return true };
+        let place = self.partition.replicas.iter().position(|replica| *replica == id);
+        let Some(directory) = place.and_then(|place| self.partition.directories.get(place)).copied() else {
+            return true;
+        };
         let broker = self.cluster.image.cluster().broker(id);
         is_online(directory, broker.map_or(&[], |broker| &broker.directories))
     }
@@ -125,12 +127,12 @@ impl StableBrokers {
         Self(brokers.map(|(id, broker)| (id, broker.directories.to_vec())).collect())
     }
 
-    /// Whether every replica that could stay `before` still can.
+    /// Whether every broker in `before` is still stable, with the same directories.
     fn includes(&self, before: &Self) -> bool {
         before.0.iter().all(|(id, directories)| self.0.get(id) == Some(directories))
     }
 
-    /// Whether the leader and the whole ISR may stay, and no reassignment could be waiting for its end.
+    /// Whether the partition needs no change: its leader and its whole ISR may stay, and it is not being reassigned.
     fn is_settled(&self, current: &PartitionRegistration) -> bool {
         let stays = |id: &NodeId| {
             let Some(reported) = self.0.get(id) else { return false };
@@ -185,8 +187,10 @@ pub fn may_need_elections(before: &MetadataImage, after: &MetadataImage) -> bool
 
 fn has_unclean_config_changed(before: &MetadataImage, after: &MetadataImage) -> bool {
     before.configs().diff(after.configs()).any(|change| match change {
-        DiffItem::Add(_, configs) | DiffItem::Remove(_, configs) => configs.0.contains_key(UNCLEAN),
-        DiffItem::Update { old: (_, old), new: (_, new) } => old.0.get(UNCLEAN) != new.0.get(UNCLEAN),
+        DiffItem::Add(_, configs) | DiffItem::Remove(_, configs) => configs.0.contains_key(UNCLEAN_ELECTION_ENABLE),
+        DiffItem::Update { old: (_, old), new: (_, new) } => {
+            old.0.get(UNCLEAN_ELECTION_ENABLE) != new.0.get(UNCLEAN_ELECTION_ENABLE)
+        }
     })
 }
 
@@ -206,7 +210,8 @@ pub struct ElectionScanner {
     unsettled: BTreeSet<TopicPartition>,
     /// The brokers of `last_image` that may lead.
     electable: BTreeSet<NodeId>,
-    /// Whether partitions that already have no leader may get an unclean one. It holds until nothing more is due.
+    /// Whether partitions that already have no leader may get an unclean one. Once set, it stays set until a scan finds
+    /// no more changes.
     reconsiders_leaderless: bool,
 }
 
@@ -222,22 +227,23 @@ impl ElectionScanner {
     /// A partition that already has no leader gets an unclean one only when ZooKeeper's controller would elect it: at the
     /// first call, when a broker has come or gone, and when the config has changed
     /// (`PartitionStateMachine.triggerOnlinePartitionStateChange`). Otherwise an empty replica that a reassignment has
-    /// added would win just when the broker with the messages registers again, and that one would drop them.
+    /// added could be elected just as the broker with the messages returns, and that broker would truncate its log.
     pub fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
         let topics = fitness.image.topics();
         let staying = StableBrokers::of(fitness);
         let state_of = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
+
         let brokers_have_changed = staying != self.staying || electable != self.electable;
         let config_may_have_changed =
-            || self.last_image.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
+            || self.last_image.as_ref().is_none_or(|previous| has_unclean_config_changed(previous, fitness.image));
         if brokers_have_changed || config_may_have_changed() {
             self.reconsiders_leaderless = true;
         }
 
         match self.last_image.replace(fitness.image.clone()) {
-            Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
-                self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
+            Some(previous) if !previous.topics().is_empty() && staying.includes(&self.staying) => {
+                self.unsettled.extend(topics.partitions_changed_since(previous.topics()));
                 self.unsettled.retain(|place| state_of(place).is_some_and(|current| !staying.is_settled(current)));
             }
             _ => {
@@ -278,32 +284,36 @@ pub(crate) fn decide_election(
 ) -> Option<PartitionChangeRecord> {
     let image = fitness.image;
     let fitness = fitness.of_partition(current);
-    let settled = current.leader.is_some_and(|leader| fitness.may_stay(leader))
+    let is_settled = current.leader.is_some_and(|leader| fitness.may_stay(leader))
         && current.isr.iter().all(|id| fitness.may_stay(*id));
-    if settled && !current.is_being_reassigned() {
+    if is_settled && !current.is_being_reassigned() {
         return None;
     }
+
     let mut change = PartitionChangeBuilder::of(place, current, &fitness);
     change.isr.retain(|id| fitness.may_stay(*id));
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     if change.isr.is_empty() && allows_unclean(image, place, unclean) {
         change.election = ElectionScope::Unclean;
     }
+
     // Usually the change of the ISR ends a reassignment. ZooKeeper's controller does that in a second step, and may have
     // been replaced in between (`KafkaController.initializePartitionReassignments`). If ending it now would leave
     // a healthy partition without a leader, it waits.
     let record = change.build()?;
-    if settled && record.leader == NodeId::NONE {
+    if is_settled && record.leader == NodeId::NONE {
         return None;
     }
     Some(record)
 }
 
-/// Whether the topic, or otherwise the cluster's default for brokers, allows a leader that is not in sync. If the log
-/// has neither, `unclean` counts: the setting in the controller's own file.
+/// Whether a replica that is not in sync may lead this partition (`unclean.leader.election.enable`). The topic's config
+/// counts first, then the cluster's default for brokers, and last `unclean`, the setting in the controller's own file.
 pub fn allows_unclean(image: &MetadataImage, place: TopicPartition, unclean: bool) -> bool {
     let topic = image.topics().name(place.topic_id).map(|name| ConfigResource::topic(name.as_ref()));
-    let read = |resource: ConfigResource| image.config(&resource).and_then(|configs| configs.get(UNCLEAN).cloned());
+    let read = |resource: ConfigResource| {
+        image.config(&resource).and_then(|configs| configs.get(UNCLEAN_ELECTION_ENABLE).cloned())
+    };
     let configured = topic.and_then(read).or_else(|| read(ConfigResource::broker(None)));
     match configured {
         Some(value) => value.eq_ignore_ascii_case("true"),

@@ -53,6 +53,7 @@ pub fn follow_offline_replicas(
     if changes.is_empty() {
         return Vec::new();
     }
+
     let records = if fitness.has_directories() {
         assign_directories(fitness, unclean, broker, epoch, &changes).map(|decided| decided.records)
     } else {

@@ -46,8 +46,8 @@ pub fn update(
 ) -> ControllerResult<FeatureUpdateResults> {
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for update in wanted {
-        let outcome = check(image, supported, others, update).map(|changes| {
-            if changes {
+        let outcome = check(image, supported, others, update).map(|changes_level| {
+            if changes_level {
                 let record = FeatureLevelRecord {
                     name: update.name.clone(),
                     feature_level: update.level,
@@ -107,13 +107,17 @@ fn check(
         return Ok(false);
     }
     // A controller that can't read the records would drop out of the quorum.
-    match others.iter().find(|(_, range)| !range.is_some_and(|range| range.contains(version))) {
-        None => Ok(true),
-        Some((id, Some(_))) => refuse(format!("controller {id} does not support {version}: upgrade it first")),
-        Some((id, None)) => {
-            refuse(format!("controller {id} has not announced what it supports: check that it runs, or remove it"))
+    for (id, range) in others {
+        let Some(range) = range else {
+            return refuse(format!(
+                "controller {id} has not announced what it supports: check that it runs, or remove it"
+            ));
+        };
+        if !range.contains(version) {
+            return refuse(format!("controller {id} does not support {version}: upgrade it first"));
         }
     }
+    Ok(true)
 }
 
 #[cfg(test)]

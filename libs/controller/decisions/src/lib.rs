@@ -63,14 +63,14 @@ pub(crate) fn decide_each<T, K: Ord, A>(
     key: impl Fn(&T) -> K,
     decide: impl Fn(&T) -> Result<(Vec<MetadataRecord>, A), ApiError>,
 ) -> ControllerResult<Vec<Result<A, ApiError>>> {
-    let mut times: BTreeMap<K, usize> = BTreeMap::new();
+    let mut occurrences: BTreeMap<K, usize> = BTreeMap::new();
     for item in wanted {
-        *times.entry(key(item)).or_default() += 1;
+        *occurrences.entry(key(item)).or_default() += 1;
     }
 
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for item in wanted {
-        let outcome = match times.get(&key(item)) {
+        let outcome = match occurrences.get(&key(item)) {
             Some(1) => decide(item),
             _ => Err(ApiError::new(KafkaError::InvalidRequest, "this is in the request twice")),
         };

@@ -18,9 +18,9 @@ pub(crate) fn new_directory(image: &MetadataImage, broker: NodeId) -> DirectoryI
 /// does not support them (KIP-858).
 pub(crate) fn new_directories(image: &MetadataImage, replicas: &[NodeId]) -> Vec<DirectoryId> {
     let directories: Vec<_> = replicas.iter().map(|id| new_directory(image, *id)).collect();
-    let known = directories.iter().any(|id| *id != DirectoryId::MIGRATING);
+    let is_any_known = directories.iter().any(|id| *id != DirectoryId::MIGRATING);
     let has_directories = image.metadata_version_or_lowest().partition_record_version() >= 1;
-    if known && has_directories { directories } else { Vec::new() }
+    if is_any_known && has_directories { directories } else { Vec::new() }
 }
 
 /// Which replicas may become leader (Kafka: `PartitionChangeBuilder.Election`).
@@ -32,6 +32,14 @@ pub(crate) enum ElectionScope {
     Preferred,
     /// As [`Self::Online`], but if no in-sync replica can lead, the first other one that can: messages may be lost.
     Unclean,
+}
+
+/// The result of an election in one partition.
+struct ElectedLeader {
+    /// `None` if no replica may lead.
+    leader: Option<NodeId>,
+    /// Whether the leader is a replica that was not in sync.
+    is_unclean: bool,
 }
 
 /// What each broker may do at the moment.
@@ -54,7 +62,7 @@ pub(crate) trait BrokerFitness: Send + Sync {
 /// A change of a partition. Begin with [`Self::of`], set the new values, and call [`build`](Self::build).
 pub(crate) struct PartitionChangeBuilder<'a> {
     place: TopicPartition,
-    now: &'a PartitionRegistration,
+    current: &'a PartitionRegistration,
     fitness: &'a dyn BrokerFitness,
     /// Which replicas may become leader.
     pub(crate) election: ElectionScope,
@@ -69,33 +77,39 @@ pub(crate) struct PartitionChangeBuilder<'a> {
     /// Whether the leader has recovered from an unclean election.
     pub(crate) recovery: LeaderRecoveryState,
     /// Whether the leader epoch is raised when the ISR shrinks, and with every change of the assignment. This is needed
-    /// while there are brokers in ZooKeeper mode, whose followers truncate by it (KAFKA-15021). A leader of Kafka 3.5,
-    /// or one without migration settings, also ignores every change without a new leader epoch
-    /// (`ReplicaManager.becomeLeaderOrFollower`): new replicas would never get in sync, and with its outdated partition
-    /// epoch it could no longer change the ISR.
+    /// while there are brokers in ZooKeeper mode, for two reasons:
+    ///
+    /// - Their followers rely on the leader epoch to truncate their logs (KAFKA-15021).
+    /// - A leader of Kafka 3.5, or one without migration settings, ignores every change without a new leader epoch
+    ///   (`ReplicaManager.becomeLeaderOrFollower`). New replicas would never get in sync, and the leader could no
+    ///   longer change the ISR, because its partition epoch would be outdated.
     pub(crate) raise_epoch_for_old_brokers: bool,
 }
 
 impl<'a> PartitionChangeBuilder<'a> {
-    /// A builder that starts from the partition's current state, `now`, with nothing changed.
-    pub(crate) fn of(place: TopicPartition, now: &'a PartitionRegistration, fitness: &'a dyn BrokerFitness) -> Self {
+    /// A builder that starts from the partition's current state, `current`, with nothing changed.
+    pub(crate) fn of(
+        place: TopicPartition,
+        current: &'a PartitionRegistration,
+        fitness: &'a dyn BrokerFitness,
+    ) -> Self {
         Self {
             place,
-            now,
+            current,
             fitness,
             election: ElectionScope::Online,
-            isr: now.isr.to_vec(),
-            replicas: now.replicas.to_vec(),
-            adding: now.adding_replicas.to_vec(),
-            removing: now.removing_replicas.to_vec(),
-            recovery: now.leader_recovery_state,
+            isr: current.isr.to_vec(),
+            replicas: current.replicas.to_vec(),
+            adding: current.adding_replicas.to_vec(),
+            removing: current.removing_replicas.to_vec(),
+            recovery: current.leader_recovery_state,
             raise_epoch_for_old_brokers: false,
         }
     }
 
     /// The record; `None` if nothing changes.
     pub(crate) fn build(mut self) -> Option<PartitionChangeRecord> {
-        let current = self.now;
+        let current = self.current;
         self.complete_reassignment();
         let mut record = PartitionChangeRecord {
             partition_id: self.place.partition,
@@ -103,22 +117,22 @@ impl<'a> PartitionChangeBuilder<'a> {
             ..PartitionChangeRecord::default()
         };
 
-        let (leader, unclean) = self.elect();
+        let ElectedLeader { leader, is_unclean } = self.elect();
         if leader != current.leader {
             record.leader = leader.unwrap_or(NodeId::NONE);
-            if unclean && let Some(leader) = leader {
+            if is_unclean && let Some(leader) = leader {
                 self.isr = vec![leader];
                 self.recovery = LeaderRecoveryState::Recovering;
             }
         }
 
-        let shrinks = !self.isr.is_empty() && current.isr.iter().any(|id| !self.isr.contains(id));
+        let shrinks_isr = !self.isr.is_empty() && current.isr.iter().any(|id| !self.isr.contains(id));
         let removes_replica = current.replicas.iter().any(|id| !self.replicas.contains(id));
         let changes_replicas = self.replicas[..] != current.replicas[..];
         let changes_adding = self.adding[..] != current.adding_replicas[..];
         let changes_removing = self.removing[..] != current.removing_replicas[..];
-        let reassigned = changes_replicas || changes_adding || changes_removing;
-        let raises_for_old_brokers = self.raise_epoch_for_old_brokers && (shrinks || reassigned);
+        let changes_assignment = changes_replicas || changes_adding || changes_removing;
+        let raises_for_old_brokers = self.raise_epoch_for_old_brokers && (shrinks_isr || changes_assignment);
         if record.leader == NO_LEADER_CHANGE && (removes_replica || raises_for_old_brokers) {
             // The same leader, but in a new epoch.
             record.leader = current.leader.unwrap_or(NodeId::NONE);
@@ -168,28 +182,32 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.removing.clear();
     }
 
-    /// The leader, and whether the election was unclean.
-    fn elect(&self) -> (Option<NodeId>, bool) {
+    /// Chooses the leader, by the rules of [`ElectionScope`].
+    fn elect(&self) -> ElectedLeader {
         let in_sync = |id: &NodeId| self.isr.contains(id);
-        let stays =
-            self.now.leader.filter(|id| in_sync(id) && self.replicas.contains(id) && self.fitness.may_stay(*id));
-        let fit = |id: &NodeId| self.fitness.may_lead(*id);
-        let preferred = self.replicas.first().copied().filter(|id| in_sync(id) && fit(id));
+        let may_lead = |id: &NodeId| self.fitness.may_lead(*id);
+        let staying_leader =
+            self.current.leader.filter(|id| in_sync(id) && self.replicas.contains(id) && self.fitness.may_stay(*id));
+
+        let preferred = self.replicas.first().copied().filter(|id| in_sync(id) && may_lead(id));
         if self.election == ElectionScope::Preferred && preferred.is_some() {
-            return (preferred, false);
+            return ElectedLeader { leader: preferred, is_unclean: false };
         }
-        let clean = stays.or_else(|| self.replicas.iter().copied().find(|id| in_sync(id) && fit(id)));
+
+        let clean = staying_leader.or_else(|| self.replicas.iter().copied().find(|id| in_sync(id) && may_lead(id)));
         if clean.is_some() || self.election != ElectionScope::Unclean {
-            return (clean, false);
+            return ElectedLeader { leader: clean, is_unclean: false };
         }
-        let unclean = self.replicas.iter().copied().find(fit);
-        (unclean, unclean.is_some())
+
+        let unclean = self.replicas.iter().copied().find(may_lead);
+        ElectedLeader { leader: unclean, is_unclean: unclean.is_some() }
     }
 
+    /// The directory of each replica after the change. Existing replicas keep theirs.
     fn directories(&self) -> Vec<DirectoryId> {
-        let present = self.now.directories_per_replica();
+        let present = self.current.directories_per_replica();
         let directory_of = |id: &NodeId| {
-            let place = self.now.replicas.iter().position(|replica| replica == id);
+            let place = self.current.replicas.iter().position(|replica| replica == id);
             place.and_then(|place| present.get(place).copied()).unwrap_or_else(|| self.fitness.directory(*id))
         };
         self.replicas.iter().map(directory_of).collect()

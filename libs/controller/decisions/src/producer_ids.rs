@@ -13,9 +13,11 @@ pub const BLOCK: i32 = 1000;
 
 /// Assigns a block of [`BLOCK`] producer ids to the broker, and returns the first one (inclusive).
 ///
-/// During dual-write each block begins [`PRODUCER_IDS_LEFT_OUT`] ids after the last one. A block is handed out before
-/// ZooKeeper has it, and if a broker has become the controller there unnoticed, it continues right after the last block
-/// that ZooKeeper got. A log with a [`ReservedRange`] needs no gaps, and stays in its range until the migration is finalized.
+/// During dual-write each block begins [`PRODUCER_IDS_LEFT_OUT`] ids after the last one. The gap is needed because a
+/// block is handed out before ZooKeeper has it. If a broker has become the controller in ZooKeeper unnoticed, that
+/// broker hands out the ids right after the last block that ZooKeeper got, and those fall into the gap.
+///
+/// A log with a [`ReservedRange`] needs no gaps, and stays in its range until the migration is finalized.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH: the broker is not registered with this epoch. UNKNOWN_SERVER_ERROR: there are no ids left.

@@ -22,7 +22,7 @@ pub struct QuotaAlteration {
 pub(crate) type QuotaResults = Vec<Result<(), ApiError>>;
 
 /// How far a value may be above a whole number, because clients calculate with fractions.
-const ROUNDING: f64 = 1e-6;
+const ROUNDING_TOLERANCE: f64 = 1e-6;
 
 /// The values that a quota accepts (`QuotaConfigs`).
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -49,15 +49,15 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, ApiError> {
 
 /// Decides about all entities of a request. A refused one does not affect the others.
 pub fn alter(image: &MetadataImage, wanted: &[QuotaAlteration]) -> ControllerResult<QuotaResults> {
-    super::decide_each(wanted, entity, |alteration| Ok((records(image, alteration)?, ())))
+    super::decide_each(wanted, entity_of, |alteration| Ok((alter_entity(image, alteration)?, ())))
 }
 
-fn entity(alteration: &QuotaAlteration) -> QuotaEntity {
+fn entity_of(alteration: &QuotaAlteration) -> QuotaEntity {
     QuotaEntity::of(alteration.entity.iter().map(|(kind, name)| (kind.as_str(), name.as_deref())))
 }
 
-fn records(image: &MetadataImage, wanted: &QuotaAlteration) -> Result<Vec<MetadataRecord>, ApiError> {
-    let entity = entity(wanted);
+fn alter_entity(image: &MetadataImage, wanted: &QuotaAlteration) -> Result<Vec<MetadataRecord>, ApiError> {
+    let entity = entity_of(wanted);
     let is_address = check_entity(wanted, &entity)?;
     let present = image.quotas().get(&entity);
 
@@ -73,13 +73,13 @@ fn records(image: &MetadataImage, wanted: &QuotaAlteration) -> Result<Vec<Metada
         let current = present.and_then(|present| present.get(key)).copied();
         let Some(value) = value else {
             if current.is_some() {
-                records.push(record(&entity, key, None));
+                records.push(quota_record(&entity, key, None));
             }
             continue;
         };
         check_value(is_address, key, value)?;
         if current != Some(QuotaValue(value)) {
-            records.push(record(&entity, key, Some(value)));
+            records.push(quota_record(&entity, key, Some(value)));
         }
     }
     Ok(records)
@@ -101,6 +101,7 @@ fn check_entity(wanted: &QuotaAlteration, entity: &QuotaEntity) -> Result<bool, 
             return invalid(format!("the {kind} is empty"));
         }
     }
+
     let Some(address) = entity.0.get("ip") else { return Ok(false) };
     if entity.0.len() > 1 {
         return invalid("an address can't be combined with a user or a client id");
@@ -115,21 +116,21 @@ fn check_entity(wanted: &QuotaAlteration, entity: &QuotaEntity) -> Result<bool, 
 }
 
 fn check_value(is_address: bool, key: &str, value: f64) -> Result<(), ApiError> {
-    let Some(numbers) = quota_value_type(is_address, key) else {
+    let Some(value_type) = quota_value_type(is_address, key) else {
         return invalid(format!("there is no quota {key:?} for it"));
     };
     if !value.is_finite() || value <= 0.0 {
         return invalid(format!("quota {key} can't be {value}: use a number above 0"));
     }
-    match numbers {
-        QuotaValueType::WholeUpTo(max) if value.fract() > ROUNDING || value > max => {
+    match value_type {
+        QuotaValueType::WholeUpTo(max) if value.fract() > ROUNDING_TOLERANCE || value > max => {
             invalid(format!("quota {key} can't be {value}: use a whole number up to {max}"))
         }
         _ => Ok(()),
     }
 }
 
-fn record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> MetadataRecord {
+fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> MetadataRecord {
     let part = |(kind, name): (&std::sync::Arc<str>, &Option<std::sync::Arc<str>>)| QuotaEntityData {
         entity_type: kind.to_string(),
         entity_name: name.as_ref().map(|name| name.to_string()),

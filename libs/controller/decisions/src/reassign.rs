@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use kafka_common::{ApiError, KafkaError};
 use metadata_core::id::NodeId;
 use metadata_core::image::{PartitionRegistration, TopicPartition};
-use metadata_core::record::PartitionChangeRecord;
+use metadata_core::record::{MetadataRecord, PartitionChangeRecord};
 
 use super::ControllerResult;
 use super::assignment::check;
@@ -40,33 +40,44 @@ pub fn reassign(
     // If a partition is listed twice, the second change applies to the result of the first.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
-    for wanted in wanted {
-        let outcome = (|| {
-            let (place, known) = find(fitness, &wanted.topic, wanted.partition)?;
-            let current = changed.get(&place).unwrap_or(known);
-            let record = match &wanted.target {
-                Some(target) => begin(fitness, place, current, target)?,
-                None => cancel_reassignment(fitness, place, current, unclean)?,
-            };
-            super::check_record_count(decided.records.len() + 1)?;
-            let Some(record) = record else { return Ok(()) };
-            let updated = current
-                .merge(&record)
-                .map_err(|conflict| ApiError::new(KafkaError::UnknownServerError, conflict.to_string()))?;
-            changed.insert(place, updated);
-            decided.records.push(record.into());
-            Ok(())
-        })();
+    for reassignment in wanted {
+        let outcome = reassign_partition(fitness, reassignment, unclean, &mut changed, &mut decided.records);
         decided.answer.push(outcome);
     }
     decided
+}
+
+/// Begins or cancels one reassignment. If the partition changes, its new state is added to `changed`, and its record to
+/// `records`.
+fn reassign_partition(
+    fitness: &ClusterFitness<'_>,
+    wanted: &PartitionReassignment,
+    unclean: bool,
+    changed: &mut BTreeMap<TopicPartition, PartitionRegistration>,
+    records: &mut Vec<MetadataRecord>,
+) -> Result<(), ApiError> {
+    let (place, in_image) = find_partition(fitness, &wanted.topic, wanted.partition)?;
+    let current = changed.get(&place).unwrap_or(in_image);
+    let record = match &wanted.target {
+        Some(target) => begin_reassignment(fitness, place, current, target)?,
+        None => cancel_reassignment(fitness, place, current, unclean)?,
+    };
+    super::check_record_count(records.len() + 1)?;
+    let Some(record) = record else { return Ok(()) };
+
+    let updated = current
+        .merge(&record)
+        .map_err(|conflict| ApiError::new(KafkaError::UnknownServerError, conflict.to_string()))?;
+    changed.insert(place, updated);
+    records.push(record.into());
+    Ok(())
 }
 
 /// Finds a partition by the name of its topic.
 ///
 /// # Errors
 /// UNKNOWN_TOPIC_OR_PARTITION.
-pub(super) fn find<'a>(
+pub(super) fn find_partition<'a>(
     fitness: &ClusterFitness<'a>,
     topic: &str,
     partition: metadata_core::id::PartitionId,
@@ -79,15 +90,15 @@ pub(super) fn find<'a>(
     Ok((TopicPartition { topic_id, partition }, known.as_ref()))
 }
 
-fn begin(
+fn begin_reassignment(
     fitness: &ClusterFitness<'_>,
     place: TopicPartition,
     current: &PartitionRegistration,
     target: &[NodeId],
 ) -> Result<Option<PartitionChangeRecord>, ApiError> {
     check(fitness.image, target, None)?;
-    let online = fitness.of_partition(current);
-    let mut change = PartitionChangeBuilder::of(place, current, &online);
+    let partition_fitness = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &partition_fitness);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
     change.removing = current.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
     change.replicas = target.iter().chain(&change.removing).copied().collect();
@@ -110,8 +121,8 @@ fn cancel_reassignment(
 
     let stays = |id: &NodeId| !current.adding_replicas.contains(id);
     let unclean = allows_unclean(fitness.image, place, unclean);
-    let online = fitness.of_partition(current);
-    let mut change = PartitionChangeBuilder::of(place, current, &online);
+    let partition_fitness = fitness.of_partition(current);
+    let mut change = PartitionChangeBuilder::of(place, current, &partition_fitness);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
     change.adding = Vec::new();
     change.removing = Vec::new();

@@ -94,8 +94,8 @@ pub fn alter(
     deletions: &[ScramDeletion],
     upsertions: &[ScramUpsertion],
 ) -> ControllerResult<ScramResults> {
-    let deletions = deletions.iter().map(|deletion| (&deletion.user, deleted(image, deletion)));
-    let upsertions = upsertions.iter().map(|upsertion| (&upsertion.user, upserted(image, upsertion)));
+    let deletions = deletions.iter().map(|deletion| (&deletion.user, deletion_record(image, deletion)));
+    let upsertions = upsertions.iter().map(|upsertion| (&upsertion.user, upsertion_record(image, upsertion)));
     let mut wanted: BTreeMap<&str, Result<MetadataRecord, ApiError>> = BTreeMap::new();
     for (user, record) in deletions.chain(upsertions) {
         match wanted.entry(user) {
@@ -109,6 +109,7 @@ pub fn alter(
             Entry::Occupied(_) => {}
         }
     }
+
     let mut decided = ControllerResult::answer(ScramResults::new());
     for (user, record) in wanted {
         let outcome = record.and_then(|record| {
@@ -122,9 +123,9 @@ pub fn alter(
     decided
 }
 
-fn deleted(image: &MetadataImage, wanted: &ScramDeletion) -> Result<MetadataRecord, ApiError> {
+fn deletion_record(image: &MetadataImage, wanted: &ScramDeletion) -> Result<MetadataRecord, ApiError> {
     let ScramDeletion { user, mechanism } = wanted;
-    let key = key(user, check(image, user, *mechanism)?);
+    let key = credential_key(user, check_user_and_mechanism(image, user, *mechanism)?);
     if !image.scram().contains_key(&key) {
         return Err(ApiError::new(KafkaError::ResourceNotFound, format!("{user} does not have this credential")));
     }
@@ -132,9 +133,9 @@ fn deleted(image: &MetadataImage, wanted: &ScramDeletion) -> Result<MetadataReco
     Ok(record.into())
 }
 
-fn upserted(image: &MetadataImage, wanted: &ScramUpsertion) -> Result<MetadataRecord, ApiError> {
+fn upsertion_record(image: &MetadataImage, wanted: &ScramUpsertion) -> Result<MetadataRecord, ApiError> {
     let ScramUpsertion { user, mechanism, iterations, salt, salted_password } = wanted;
-    let mechanism = check(image, user, *mechanism)?;
+    let mechanism = check_user_and_mechanism(image, user, *mechanism)?;
     let unacceptable = |why: String| Err(ApiError::new(KafkaError::UnacceptableCredential, why));
     if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(iterations) {
         return unacceptable(format!("{iterations} iterations: use {ITERATIONS_MIN} to {ITERATIONS_MAX}"));
@@ -143,13 +144,14 @@ fn upserted(image: &MetadataImage, wanted: &ScramUpsertion) -> Result<MetadataRe
     if salt.is_empty() || salted_password.is_empty() {
         return unacceptable("a salt and a salted password are needed".to_owned());
     }
+
     let (stored_key, server_key) = mechanism.keys(salted_password);
     let credential = ScramCredential { salt: salt.clone(), stored_key, server_key, iterations: *iterations };
-    Ok(credential.to_record(&key(user, mechanism)).into())
+    Ok(credential.to_record(&credential_key(user, mechanism)).into())
 }
 
-/// Checks in the same order as Kafka.
-fn check(image: &MetadataImage, user: &str, mechanism: i8) -> Result<ScramMechanism, ApiError> {
+/// Checks the metadata version, the user and the mechanism, in the same order as Kafka. Returns the mechanism.
+fn check_user_and_mechanism(image: &MetadataImage, user: &str, mechanism: i8) -> Result<ScramMechanism, ApiError> {
     let version = image.metadata_version_or_lowest();
     if !version.supports_scram() {
         let why = format!("metadata version {version} does not support SCRAM credentials");
@@ -163,7 +165,7 @@ fn check(image: &MetadataImage, user: &str, mechanism: i8) -> Result<ScramMechan
     })
 }
 
-fn key(user: &str, mechanism: ScramMechanism) -> ScramKey {
+fn credential_key(user: &str, mechanism: ScramMechanism) -> ScramKey {
     ScramKey { user: user.into(), mechanism: mechanism as i8 }
 }
 

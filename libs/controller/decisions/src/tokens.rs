@@ -101,20 +101,22 @@ pub fn create(
     if !wanted.renewers.iter().all(KafkaPrincipal::is_user) {
         return Err(KafkaError::InvalidPrincipalType);
     }
+
     let lifetime = match wanted.max_lifetime {
         Some(wanted) => wanted.min(settings.max_lifetime),
         None => settings.max_lifetime,
     };
-    let max_timestamp = after(now, lifetime);
-    let text = |principal: &KafkaPrincipal| -> Arc<str> { principal.to_string().into() };
+    let max_timestamp = timestamp_after(now, lifetime);
+    let principal_name = |principal: &KafkaPrincipal| -> Arc<str> { principal.to_string().into() };
     let token = DelegationToken {
-        owner: text(&wanted.owner),
-        requester: text(&wanted.requester),
-        renewers: wanted.renewers.iter().map(text).collect(),
+        owner: principal_name(&wanted.owner),
+        requester: principal_name(&wanted.requester),
+        renewers: wanted.renewers.iter().map(principal_name).collect(),
         issue_timestamp: now,
         max_timestamp,
-        expiration_timestamp: after(now, settings.renew_lifetime).min(max_timestamp),
+        expiration_timestamp: timestamp_after(now, settings.renew_lifetime).min(max_timestamp),
     };
+
     let mac = settings.mac(token_id).ok_or(KafkaError::UnknownServerError)?;
     let record = token.to_record(token_id).into();
     super::check_texts(std::slice::from_ref(&record)).map_err(|refused| refused.error)?;
@@ -131,21 +133,22 @@ pub fn renew(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,
-    asker: &KafkaPrincipal,
+    requester: &KafkaPrincipal,
     hmac: &[u8],
     period: Option<Duration>,
 ) -> Result<ControllerResult<TimestampMs>, KafkaError> {
     let settings = require_enabled(image, settings)?;
-    let (token_id, token) = find(image, settings, hmac)?;
+    let (token_id, token) = find_by_secret(image, settings, hmac)?;
     if has_expired(token, now) {
         return Err(KafkaError::DelegationTokenExpired);
     }
-    check_owner_or_renewer(token, asker)?;
+    check_owner_or_renewer(token, requester)?;
+
     let period = match period {
         Some(wanted) => wanted.min(settings.renew_lifetime),
         None => settings.renew_lifetime,
     };
-    Ok(set_expiry(token_id, token, after(now, period)))
+    Ok(set_expiry(token_id, token, timestamp_after(now, period)))
 }
 
 /// Makes a token expire after `period`, or at once if there is none; returns the expiry time.
@@ -156,24 +159,24 @@ pub fn expire(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,
-    asker: &KafkaPrincipal,
+    requester: &KafkaPrincipal,
     hmac: &[u8],
     period: Option<Duration>,
 ) -> Result<ControllerResult<TimestampMs>, KafkaError> {
     let settings = require_enabled(image, settings)?;
-    let (token_id, token) = find(image, settings, hmac)?;
-    check_owner_or_renewer(token, asker)?;
+    let (token_id, token) = find_by_secret(image, settings, hmac)?;
+    check_owner_or_renewer(token, requester)?;
     match period {
-        None => Ok(ControllerResult { records: vec![removal(token_id)], answer: now }),
+        None => Ok(ControllerResult { records: vec![removal_record(token_id)], answer: now }),
         Some(_) if has_expired(token, now) => Err(KafkaError::DelegationTokenExpired),
-        Some(period) => Ok(set_expiry(token_id, token, after(now, period))),
+        Some(period) => Ok(set_expiry(token_id, token, timestamp_after(now, period))),
     }
 }
 
 /// Deletes expired tokens, at most as many at a time as fit into one append.
 pub fn sweep(image: &MetadataImage, now: TimestampMs) -> Vec<MetadataRecord> {
     let expired = image.tokens().iter().filter(|(_, token)| has_expired(token, now));
-    expired.map(|(token_id, _)| removal(token_id)).take(RECORDS_PER_BATCH_MAX).collect()
+    expired.map(|(token_id, _)| removal_record(token_id)).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
 fn require_enabled<'a>(
@@ -185,7 +188,7 @@ fn require_enabled<'a>(
     if supported { Ok(settings) } else { Err(KafkaError::UnsupportedVersion) }
 }
 
-fn find<'a>(
+fn find_by_secret<'a>(
     image: &'a MetadataImage,
     settings: &TokenSettings,
     hmac: &[u8],
@@ -195,9 +198,9 @@ fn find<'a>(
     found.map(|(token_id, token)| (&**token_id, token.as_ref())).ok_or(KafkaError::DelegationTokenNotFound)
 }
 
-fn check_owner_or_renewer(token: &DelegationToken, asker: &KafkaPrincipal) -> Result<(), KafkaError> {
-    let asker = asker.to_string();
-    let is_allowed = *token.owner == *asker || token.renewers.iter().any(|renewer| **renewer == *asker);
+fn check_owner_or_renewer(token: &DelegationToken, requester: &KafkaPrincipal) -> Result<(), KafkaError> {
+    let requester = requester.to_string();
+    let is_allowed = *token.owner == *requester || token.renewers.iter().any(|renewer| **renewer == *requester);
     if is_allowed { Ok(()) } else { Err(KafkaError::DelegationTokenOwnerMismatch) }
 }
 
@@ -211,11 +214,11 @@ fn set_expiry(token_id: &str, token: &DelegationToken, expires: TimestampMs) -> 
     ControllerResult { records: vec![token.to_record(token_id).into()], answer: expires }
 }
 
-fn removal(token_id: &str) -> MetadataRecord {
+fn removal_record(token_id: &str) -> MetadataRecord {
     RemoveDelegationTokenRecord { token_id: token_id.to_owned(), ..RemoveDelegationTokenRecord::default() }.into()
 }
 
-fn after(now: TimestampMs, period: Duration) -> TimestampMs {
+fn timestamp_after(now: TimestampMs, period: Duration) -> TimestampMs {
     TimestampMs(now.0.saturating_add(i64::try_from(period.as_millis()).unwrap_or(i64::MAX)))
 }
 

@@ -1,9 +1,9 @@
 //! How to make a broker in ZooKeeper mode send its controller a request to change an ISR, without harm to clients.
 //!
 //! A broker remembers the address of the controller that it last asked, and looks for another one only if that address
-//! does not respond, or responds that it is not the controller. A broker that used to be the controller, but now runs
-//! in KRaft mode, does neither: the leader would keep asking it, and its ISRs would never grow again
-//! (`NodeToControllerRequestThread.handleResponse`). So no broker may be restarted before all others have asked.
+//! does not respond, or responds that it is not the controller (`NodeToControllerRequestThread.handleResponse`). A
+//! former controller that was restarted into KRaft mode does neither. A partition leader would keep asking it, and that
+//! leader's ISRs would never grow again. So no broker may be restarted before all others have asked the new controller.
 //!
 //! A leader asks only if a follower that keeps up is missing from an ISR, or one in an ISR lags
 //! (`Partition.maybeExpandIsr`, `maybeShrinkIsr`).
@@ -48,6 +48,8 @@ pub fn plan_isr_prompts(
 ) -> ControllerResult<BTreeSet<NodeId>> {
     let topics = fitness.image.topics();
     let mut decided = ControllerResult::answer(BTreeSet::new());
+
+    // The brokers for which no suitable partition has been found yet, each with its own `min.insync.replicas`.
     let mut searching: BTreeMap<NodeId, usize> = brokers.iter().filter_map(|(id, min)| Some((*id, (*min)?))).collect();
     // Partitions with many replicas are the most likely to keep one to spare.
     let partitions = topics.tally().topics_most_replicated_first().flat_map(|topic_id| {
@@ -70,10 +72,10 @@ pub fn plan_isr_prompts(
         }
     }
 
-    let rest = brokers.keys().filter(|id| !decided.answer.contains(id));
+    let unprompted = brokers.keys().filter(|id| !decided.answer.contains(id));
     // Each leader is followed by the broker with the next id, so that the replicas are spread over all brokers.
     let follower_of = |id: NodeId| followers.range(id..).chain(followers).copied().find(|other| *other != id);
-    let pairs: Vec<_> = rest.filter_map(|id| Some((*id, follower_of(*id)?))).collect();
+    let pairs: Vec<_> = unprompted.filter_map(|id| Some((*id, follower_of(*id)?))).collect();
     decided.answer.extend(pairs.iter().map(|(leader, _)| *leader));
     decided.records.extend(create_proof_topic(fitness.image, topic_id, &pairs));
     decided

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// An offset counts as busy if it never stands still for longer than this.
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(15);
+pub(crate) const BUSY_PAUSE_MAX: Duration = Duration::from_secs(15);
 
 /// The start and, once it is over, the end of each restart. A restart begins with a permit, and ends when the broker
 /// leads its partitions again.
@@ -14,6 +14,7 @@ pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(15);
 pub(crate) struct RestartPeriods(Vec<(Instant, Option<Instant>)>);
 
 impl RestartPeriods {
+    /// Begins or ends a period if `is_under_way` has changed since the last call.
     pub(crate) fn note(&mut self, is_under_way: bool, now: Instant) {
         if is_under_way == self.is_under_way() {
             return;
@@ -39,13 +40,14 @@ impl RestartPeriods {
         self.0.last()?.1
     }
 
+    /// Whether a restart was under way at any time between `from` and `to`, both inclusive.
     pub(crate) fn is_any_between(&self, from: Instant, to: Instant) -> bool {
         self.0.iter().rev().any(|(begin, end)| *begin <= to && end.is_none_or(|end| from <= end))
     }
 
     /// Whether a restart can explain a standstill that began at `stop`: the first restart began before that, or at most
-    /// [`PAUSE_MAX`] later.
+    /// [`BUSY_PAUSE_MAX`] later.
     pub(crate) fn has_any_preceded(&self, stop: Instant) -> bool {
-        self.0.first().is_some_and(|(begin, _)| *begin <= stop + PAUSE_MAX)
+        self.0.first().is_some_and(|(begin, _)| *begin <= stop + BUSY_PAUSE_MAX)
     }
 }

@@ -71,10 +71,11 @@ impl SlotTable {
         self.clock
     }
 
-    /// Frees a slot of the address in `only`, or of any address if that is `None`. Returns `None` if all are protected.
-    fn displace(&mut self, only: Option<IpAddr>) -> Option<()> {
-        let is_candidate =
-            |occupant: &SlotOccupant| !occupant.is_protected && only.is_none_or(|only| occupant.address == only);
+    /// Frees a slot of `address`, or of any address if that is `None`. Returns `None` if all such slots are protected.
+    fn displace(&mut self, address: Option<IpAddr>) -> Option<()> {
+        let is_candidate = |occupant: &SlotOccupant| {
+            !occupant.is_protected && address.is_none_or(|address| occupant.address == address)
+        };
         let candidates = || self.occupants.iter().filter(|(_, occupant)| is_candidate(occupant));
 
         let mut counts = BTreeMap::<IpAddr, usize>::new();
@@ -82,7 +83,7 @@ impl SlotTable {
             *counts.entry(occupant.address).or_default() += 1;
         }
 
-        // Choose the address with the most connections, and among those the one that has been idle the longest.
+        // Choose the address with the most connections, and of its connections the one that has been idle the longest.
         let (&id, _) =
             candidates().max_by_key(|(_, occupant)| (counts.get(&occupant.address), Reverse(occupant.last_request)))?;
         self.occupants.remove(&id).map(drop)
@@ -109,12 +110,14 @@ impl ConnectionSlots {
         address: IpAddr,
     ) -> Result<(ConnectionSlot, impl Future<Output = ()> + Send + use<>), SlotsFull> {
         let mut table = self.table();
-        if table.occupants.values().filter(|occupant| occupant.address == address).count() >= self.per_address_max {
+        let count_of_address = table.occupants.values().filter(|occupant| occupant.address == address).count();
+        if count_of_address >= self.per_address_max {
             table.displace(Some(address)).ok_or(SlotsFull::Address(self.per_address_max))?;
         }
         if table.occupants.len() >= self.max {
             table.displace(None).ok_or(SlotsFull::Port(self.max))?;
         }
+
         let id = table.tick();
         let (lease, ended) = oneshot::channel();
         table.occupants.insert(id, SlotOccupant { address, last_request: id, is_protected: false, _lease: lease });

@@ -54,10 +54,11 @@ impl AddressLimits {
     /// The host and limit of each override; `None` for one that is malformed. A negative limit counts as 0.
     fn entries(&self) -> impl Iterator<Item = Option<(&str, u32)>> {
         let entries = self.overrides.iter().flat_map(|text| text.split(',')).filter(|entry| !entry.trim().is_empty());
-        // An IPv6 address has colons too.
         entries.map(|entry| {
+            // Split at the last colon, because an IPv6 address has colons too.
             let (host, count) = entry.rsplit_once(':')?;
-            Some((host.trim(), count.trim().parse::<i32>().ok()?.try_into().unwrap_or(0)))
+            let count: i32 = count.trim().parse().ok()?;
+            Some((host.trim(), u32::try_from(count).unwrap_or(0)))
         })
     }
 
@@ -70,13 +71,13 @@ impl AddressLimits {
     /// is used.
     pub fn limit_of(&self, name: &str, addresses: &[IpAddr]) -> u32 {
         let hosts = self.hosts();
-        let of_address = |address: &IpAddr| {
+        let override_of = |address: &IpAddr| {
             let entry = hosts.iter().find(|(host, _)| parse_address(host) == Some(*address));
             entry.map(|(_, limit)| *limit)
         };
         // We don't know which address the host connects from. If one has an override, assume that it is that one.
-        let entries = addresses.iter().filter_map(of_address).chain(hosts.get(name).copied());
-        entries.min().unwrap_or_else(|| self.default_limit())
+        let overrides = addresses.iter().filter_map(override_of).chain(hosts.get(name).copied());
+        overrides.min().unwrap_or_else(|| self.default_limit())
     }
 
     fn default_limit(&self) -> u32 {
@@ -92,14 +93,16 @@ impl AddressLimits {
     }
 
     /// The lines to add to the controllers' file so that it also bans the hosts that `broker` bans. `self` is the
-    /// limits that the file has now. The result is empty if they suffice. Otherwise it includes them, because brokers
-    /// may have different lists.
+    /// limits that the file has now. The result is empty if the file already bans those hosts. Otherwise the lines also
+    /// keep the file's present bans, because those may have come from another broker.
     pub fn lines_to_match_broker(&self, broker: &Self) -> Vec<String> {
         let admits_others = self.admits_others() && broker.admits_others();
         let mut hosts = broker.hosts();
         hosts.extend(self.hosts());
         let is_admitted = |host: &str| self.admits(host) && broker.admits(host);
-        if admits_others == self.admits_others() && hosts.keys().all(|host| is_admitted(host) == self.admits(host)) {
+        let is_default_unchanged = admits_others == self.admits_others();
+        let are_hosts_unchanged = hosts.keys().all(|host| is_admitted(host) == self.admits(host));
+        if is_default_unchanged && are_hosts_unchanged {
             return Vec::new();
         }
 

@@ -130,13 +130,13 @@ impl BrokerConfig {
         self.inter_broker_settings("ssl.")
     }
 
-    /// The settings of the inter-broker listener whose names start with `beginning`, without the listener's prefix.
-    pub(crate) fn inter_broker_settings(&self, beginning: &str) -> Vec<(&str, &str)> {
+    /// The settings of the inter-broker listener whose names start with `name_start`, without the listener's prefix.
+    pub(crate) fn inter_broker_settings(&self, name_start: &str) -> Vec<(&str, &str)> {
         let name = self.properties.get("inter.broker.listener.name");
         let name = name.or_else(|| self.properties.get("security.inter.broker.protocol")).unwrap_or("PLAINTEXT");
         let prefix = format!("listener.name.{}.", name.trim().to_lowercase());
         let settings = self.written.iter().filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?, value)));
-        settings.filter(|(setting, _)| setting.starts_with(beginning)).collect()
+        settings.filter(|(setting, _)| setting.starts_with(name_start)).collect()
     }
 
     /// Its listeners, as `NAME://host:port`.

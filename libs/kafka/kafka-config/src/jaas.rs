@@ -46,7 +46,7 @@ impl LoginModule {
     }
 }
 
-/// The text as it must stand between quotation marks.
+/// Escapes a text for use between quotation marks.
 pub(crate) fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r")
 }
@@ -105,7 +105,7 @@ pub fn parse_file(text: &str) -> Result<JaasSections, ConfigError> {
     Ok(sections)
 }
 
-/// What follows the class, up to the semicolon.
+/// Parses what follows a module's class, up to the semicolon.
 fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule, ConfigError> {
     match tokens.read_token()? {
         Some(JaasToken::Word(flag)) if CONTROL_FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
@@ -113,6 +113,7 @@ fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule
             return Err(ConfigError::new(format!("the class must be followed by one of {}", CONTROL_FLAGS.join(", "))));
         }
     }
+
     let mut options = BTreeMap::new();
     loop {
         let name = match tokens.read_token()? {

@@ -15,6 +15,7 @@ pub struct PrivateFile {
     folder: PathBuf,
     /// The path with all symbolic links resolved.
     target_path: PathBuf,
+    /// Whether there was a file at that path when this one was begun.
     replaces: bool,
 }
 
@@ -39,6 +40,7 @@ impl PrivateFile {
             },
             Err(error) => return Err(error),
         };
+
         let parent = target_path.parent().filter(|folder| !folder.as_os_str().is_empty());
         let folder = parent.unwrap_or(Path::new(".")).to_owned();
         Ok(Self { file: NamedTempFile::new_in(&folder)?, folder, target_path, replaces })

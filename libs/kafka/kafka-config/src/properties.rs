@@ -68,8 +68,8 @@ impl Properties {
         let mut lines = LogicalLines { chars: text.chars().peekable(), number: 0 };
         while let Some((number, line)) = lines.read_logical_line() {
             let (key, value) = split(&line);
-            let plain = |text| unescaped(text).map_err(|why| ConfigError::new(format!("line {number}: {why}")));
-            properties.values.insert(plain(key)?, plain(value)?);
+            let at_line = |why: &str| ConfigError::new(format!("line {number}: {why}"));
+            properties.values.insert(unescape(key).map_err(at_line)?, unescape(value).map_err(at_line)?);
         }
         Ok(properties)
     }
@@ -113,10 +113,17 @@ impl Properties {
     /// The text of a file that Java reads back as these properties. It is pure ASCII, so the file's encoding does not
     /// matter.
     pub fn text(&self) -> String {
-        let comment = |key: &str| self.comments.get(key).map_or("", String::as_str);
-        self.iter()
-            .map(|(key, value)| format!("{}{}={}\n", comment(key), escaped(key, true), escaped(value, false)))
-            .collect()
+        let mut text = String::new();
+        for (key, value) in self.iter() {
+            if let Some(comment) = self.comments.get(key) {
+                text.push_str(comment);
+            }
+            text.push_str(&escape(key, LinePart::Key));
+            text.push('=');
+            text.push_str(&escape(value, LinePart::Value));
+            text.push('\n');
+        }
+        text
     }
 
     /// Writes such a file. Only its owner can read it, because values may be passwords.
@@ -192,7 +199,8 @@ impl<I: Iterator<Item = char>> LogicalLines<I> {
     }
 }
 
-/// Key and value, both still escaped. The key ends at the first `=`, `:` or white space that is not escaped.
+/// Splits a line into its key and value, both still escaped. The key ends at the first `=`, `:` or white space that is
+/// not escaped.
 fn split(line: &str) -> (&str, &str) {
     let mut escaped = false;
     for (at, c) in line.char_indices() {
@@ -210,7 +218,7 @@ fn split(line: &str) -> (&str, &str) {
     (line, "")
 }
 
-fn unescaped(text: &str) -> Result<String, &'static str> {
+fn unescape(text: &str) -> Result<String, &'static str> {
     // Java's characters are UTF-16 units, and an escape may be half of a surrogate pair.
     let mut units = Vec::with_capacity(text.len());
     let mut chars = text.chars();
@@ -240,7 +248,15 @@ fn unescaped(text: &str) -> Result<String, &'static str> {
     String::from_utf16(&units).map_err(|_| "a \\u escape is half of a character: the other half is missing")
 }
 
-fn escaped(text: &str, is_key: bool) -> String {
+/// A part of a line. In a key, more characters must be escaped than in a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LinePart {
+    Key,
+    Value,
+}
+
+fn escape(text: &str, part: LinePart) -> String {
+    let is_key = part == LinePart::Key;
     let mut out = String::with_capacity(text.len());
     for (at, c) in text.chars().enumerate() {
         match c {

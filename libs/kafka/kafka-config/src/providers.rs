@@ -25,6 +25,7 @@ use std::{fs, io};
 
 use crate::{ConfigError, Properties};
 
+/// The setting that lists the providers' names.
 const NAMES: &str = "config.providers";
 
 /// One of Kafka's own providers.
@@ -46,9 +47,12 @@ impl ConfigProvider {
     }
 
     /// The file that has the value.
-    fn find_file(self, ProviderReference { path, key, .. }: &ProviderReference<'_>) -> Option<PathBuf> {
+    fn find_file(self, reference: &ProviderReference<'_>) -> Option<PathBuf> {
+        let ProviderReference { path, key, .. } = reference;
+        if path.is_empty() {
+            return None;
+        }
         match self {
-            _ if path.is_empty() => None,
             Self::File => Some(path.into()),
             // A name that contains a path is not a file in the directory.
             Self::Directory if Path::new(key).file_name() != Some(key.as_ref()) => None,
@@ -116,12 +120,15 @@ pub(crate) fn has_reference(value: &str) -> bool {
 /// Resolves every reference to one of Kafka's own providers, in a configuration of this machine. `variable` returns the value of an
 /// environment variable.
 pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String>) -> ResolvedConfig {
-    // Reading a named pipe would wait for a writer.
-    let read = |path: &Path| match fs::metadata(path)?.is_file() {
-        true => fs::read(path),
-        false => Err(io::Error::new(io::ErrorKind::NotFound, "it is not a regular file")),
-    };
-    resolve_with(properties, read, variable)
+    resolve_with(properties, read_regular_file, variable)
+}
+
+/// Refuses anything but a regular file, because reading a named pipe would wait for a writer.
+fn read_regular_file(path: &Path) -> io::Result<Vec<u8>> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::new(io::ErrorKind::NotFound, "it is not a regular file"));
+    }
+    fs::read(path)
 }
 
 /// The files that a configuration from another machine refers to, as they were read there.
@@ -160,6 +167,7 @@ fn resolve_with(
     if providers.is_empty() {
         return resolved;
     }
+
     for (key, value) in properties.iter().filter(|(_, value)| value.contains("${")) {
         let look_up = |reference: &ProviderReference<'_>| match providers.get(reference.provider) {
             Some(provider @ (ConfigProvider::File | ConfigProvider::Directory)) => {
@@ -197,12 +205,12 @@ pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
 
 fn list_references(properties: &Properties) -> impl Iterator<Item = (ConfigProvider, ProviderReference<'_>)> {
     let providers = find_builtin_providers(properties);
-    let in_value = |value| {
+    let references_in = |value| {
         std::iter::successors(next_reference(value, 0), move |previous| next_reference(value, previous.span.end))
     };
     properties
         .iter()
-        .flat_map(move |(_, value)| in_value(value))
+        .flat_map(move |(_, value)| references_in(value))
         .filter_map(move |reference| Some((*providers.get(reference.provider)?, reference)))
 }
 

@@ -38,16 +38,16 @@ impl fmt::Display for RunningDifference {
 /// and references to the broker's environment.
 pub fn differences(file: &BrokerConfig, running: &BTreeMap<String, Option<String>>) -> Vec<RunningDifference> {
     let names: BTreeSet<&str> = file.all().map(|(name, _)| name).chain(running.keys().map(String::as_str)).collect();
-    names.into_iter().filter_map(|name| difference(name, file, running)).collect()
+    names.into_iter().filter_map(|name| find_difference(name, file, running)).collect()
 }
 
-/// Is shown in place of a value that the broker does not reveal.
+/// The text that is shown in place of a value that the broker does not reveal.
 const HIDDEN: &str = "[hidden]";
 
 /// These are not compared: Kafka fills in either one from the other, and the broker was addressed by its id anyway.
 const IDS: [&str; 2] = ["broker.id", "node.id"];
 
-fn difference(
+fn find_difference(
     name: &str,
     file: &BrokerConfig,
     running: &BTreeMap<String, Option<String>>,
@@ -55,6 +55,7 @@ fn difference(
     if IDS.contains(&name) {
         return None;
     }
+
     let file_value = file.properties.get(name);
     let difference = |running: Option<&str>| {
         Some(RunningDifference {
@@ -63,26 +64,27 @@ fn difference(
             file: file_value.map(str::to_owned),
         })
     };
-    // The running value is `None` if the broker was started without the setting, and `Some(None)` if it hides the
-    // value.
-    match (file_value, running.get(name)) {
-        (None, Some(None)) => difference(Some(HIDDEN)),
-        (None, Some(Some(in_broker))) if !in_broker.trim().is_empty() => difference(Some(in_broker)),
-        (Some(in_file), in_broker) => {
-            // Kafka hides the values of secrets, and of settings that it does not know.
-            let defs = ConfigDefs::broker();
-            if defs.resolve_name(name).is_none() || crate::is_secret(name) || has_reference(in_file) {
-                return None;
-            }
-            match in_broker {
-                Some(None) => None,
-                Some(Some(in_broker)) if defs.are_values_equivalent(name, in_file, in_broker) => None,
-                None if in_file.trim().is_empty() => None,
-                in_broker => difference(in_broker.and_then(Option::as_deref)),
-            }
-        }
-        (None, _) => None,
+
+    // The file lacks the setting. An empty value at the broker counts as the same.
+    let Some(in_file) = file_value else {
+        let in_broker = running.get(name)?.as_deref().unwrap_or(HIDDEN);
+        return if in_broker.trim().is_empty() { None } else { difference(Some(in_broker)) };
+    };
+
+    // Kafka hides the values of secrets, and of settings that it does not know.
+    let defs = ConfigDefs::broker();
+    if defs.resolve_name(name).is_none() || crate::is_secret(name) || has_reference(in_file) {
+        return None;
     }
+
+    // The broker was started without the setting. An empty value in the file counts as the same.
+    let Some(reported) = running.get(name) else {
+        return if in_file.trim().is_empty() { None } else { difference(None) };
+    };
+
+    // Both have the setting. It can be compared unless the broker hides its value.
+    let in_broker = reported.as_deref()?;
+    if defs.are_values_equivalent(name, in_file, in_broker) { None } else { difference(Some(in_broker)) }
 }
 
 #[cfg(test)]

@@ -33,7 +33,8 @@ impl SecurityProtocol {
 
     /// Whether a listener with this protocol and this `ssl.client.auth` asks clients who they are, with SASL or mTLS.
     pub fn has_login(self, client_auth: Option<&str>) -> bool {
-        self.sasl || self.tls && client_auth.is_some_and(|auth| !auth.eq_ignore_ascii_case("none"))
+        let asks_for_certificate = self.tls && client_auth.is_some_and(|auth| !auth.eq_ignore_ascii_case("none"));
+        self.sasl || asks_for_certificate
     }
 
     /// Kafka's number of the protocol.

@@ -63,10 +63,12 @@ impl BrokerDir {
     /// Inspects a log directory.
     ///
     /// # Errors
-    /// `Unavailable`: it can't be read. `Corrupt`: a `meta.properties` or `partition.metadata` is malformed.
+    /// `Unavailable`: it can't be read. `Corrupt`: its `meta.properties` is malformed. `Invalid`: a
+    /// `partition.metadata` is malformed.
     pub fn inspect(path: &Path) -> Result<Self> {
         let properties = MetaProperties::read_versioned(&path.join(META_PROPERTIES))?;
         let held_by = DirectoryLock::held_by(path)?;
+
         let mut directories = Vec::new();
         for entry in fs::read_dir(path).context("list", path)? {
             let entry = entry.context("list", path)?;
@@ -101,12 +103,13 @@ impl BrokerDir {
         for (name, topic_id) in directories {
             if name == PARTITION_DIR && is_of_metadata_topic(topic_id) {
                 dir.has_metadata_log = true;
-            } else if INACTIVE_LOG_SUFFIXES.iter().any(|mark| name.ends_with(mark)) {
+            } else if INACTIVE_LOG_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
                 dir.marked.push(name.to_owned());
             } else if let Some((topic, partition)) = parse_replica_dir_name(name) {
                 dir.replicas.push(ReplicaDir { topic: topic.to_owned(), partition, topic_id });
             }
         }
+
         dir.marked.sort();
         dir.replicas.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
         dir
@@ -163,13 +166,14 @@ fn read_topic_id(path: &Path) -> Result<Option<TopicId>> {
         ["version:", "0", "topic_id:", id] => id.parse::<Uuid>().ok(),
         _ => None,
     };
-    id.map(|id| Some(TopicId(id))).ok_or_else(|| {
+    let Some(id) = id else {
         let message = format!(
             "{} is not a valid partition.metadata; remove it, and the topic id from the cluster's metadata is used",
             path.display()
         );
-        Error::not_applied(ErrorKind::Invalid, message)
-    })
+        return Err(Error::not_applied(ErrorKind::Invalid, message));
+    };
+    Ok(Some(TopicId(id)))
 }
 
 /// Writes the topic's id into the directory of a replica, durably.

@@ -16,8 +16,8 @@ use super::layout::DirectoryLayout;
 use super::lock::DirectoryLock;
 use crate::disk::{DiskContext, FileSystem};
 
-/// Whether `__cluster_metadata-0` in a log directory has more than [`write_metadata_log`] puts there: a server has run on it in KRaft
-/// mode, or it holds the messages of a topic with that name.
+/// Whether `__cluster_metadata-0` in a log directory has more than [`write_metadata_log`] puts there. If so, a
+/// server has run on it in KRaft mode, or it holds the messages of a topic with that name.
 ///
 /// # Errors
 /// `Unavailable`: it can't be read.
@@ -47,6 +47,7 @@ pub fn remove_metadata_log(dir: &Path) -> Result<()> {
     remove_unused_log(dir, &DirectoryLock::take(dir)?)
 }
 
+/// The caller must hold the directory's lock, and passes it as proof.
 fn remove_unused_log(dir: &Path, _: &DirectoryLock) -> Result<()> {
     if is_metadata_log_used(dir)? {
         return Err(Error::not_applied(

@@ -111,8 +111,9 @@ impl LogDump {
         if !path.is_dir() {
             return Ok(Self { files: [path.to_owned()].into(), current: None, next: None });
         }
-        let inner = path.join(PARTITION_DIR);
-        let dir = if inner.is_dir() { inner } else { path.to_owned() };
+
+        let partition_dir = path.join(PARTITION_DIR);
+        let dir = if partition_dir.is_dir() { partition_dir } else { path.to_owned() };
         let bases = list_segments(&dir)?;
         if bases.is_empty() {
             if let Some(newest) = list_snapshots(&dir)?.last() {
@@ -125,15 +126,16 @@ impl LogDump {
             );
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
+
         let next = bases.first().copied();
         Ok(Self { files: bases.into_iter().map(|base| dir.join(segment_name(base))).collect(), current: None, next })
     }
 
-    fn step(&mut self) -> Result<Option<DumpItem>, LogError> {
+    fn read_item(&mut self) -> Result<Option<DumpItem>, LogError> {
         loop {
             let Some((reader, sequence)) = &mut self.current else {
                 let Some(path) = self.files.pop_front() else { return Ok(None) };
-                if let Some(damage) = self.start(&path)? {
+                if let Some(damage) = self.open_file(&path)? {
                     return Ok(Some(DumpItem::Damage(damage)));
                 }
                 continue;
@@ -152,7 +154,7 @@ impl LogDump {
             let item = match sequence.check_and_advance(batch.header()) {
                 Ok(()) => DumpItem::Batch(dump_batch(file, position, &batch)),
                 Err(reason) => {
-                    // The batch itself is valid, so continue after it, from the place that its header contains.
+                    // The batch itself is valid, so continue after it, with the offset and epoch in its header.
                     *sequence = BatchSequence { next: batch.header().end_offset(), epoch: batch.header().epoch };
                     DumpItem::Damage(FileDamage { file, position, offset: Some(expected), reason: reason.to_string() })
                 }
@@ -161,8 +163,8 @@ impl LogDump {
         }
     }
 
-    /// Opens the next file. A segment must start where the previous one ended.
-    fn start(&mut self, path: &Path) -> Result<Option<FileDamage>, LogError> {
+    /// Opens the next file. Returns damage if it is a segment that doesn't start where the previous one ended.
+    fn open_file(&mut self, path: &Path) -> Result<Option<FileDamage>, LogError> {
         let base = path.file_name().and_then(|name| name.to_str()).and_then(parse_segment_name);
         let start = base.unwrap_or(Offset(0));
         self.current = Some((BatchReader::open(path, 0)?, BatchSequence::starting_at(start)));
@@ -179,7 +181,7 @@ impl Iterator for LogDump {
     type Item = Result<DumpItem>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        match self.step() {
+        match self.read_item() {
             Ok(item) => item.map(Ok),
             Err(LogError::Damage(damage)) => {
                 self.current = None;
@@ -200,24 +202,23 @@ fn dump_batch(file: PathBuf, position: u64, batch: &RecordBatch<'_>) -> DumpedBa
     let records = batch.records().flatten().map(|record| DumpedRecord {
         offset: record.offset,
         value_len: record.value.len(),
-        content: content(&record),
+        content: decode_content(&record),
     });
     DumpedBatch { file, position, header: *batch.header(), records: records.collect() }
 }
 
-fn content(record: &BatchRecord<'_>) -> Result<RecordContent, UnreadableRecord> {
+fn decode_content(record: &BatchRecord<'_>) -> Result<RecordContent, UnreadableRecord> {
     match record.control() {
         Some(control) => control.map(RecordContent::Control).map_err(|error| match error.reason() {
             DecodeReason::UnknownControlType { found } => UnreadableRecord::Unknown(UnknownRecord::Control(found)),
             _ => UnreadableRecord::Damaged(error),
         }),
-        None => {
-            VersionedRecord::decode(record.value).map(RecordContent::Metadata).map_err(|error| {
-                match RecordKind::of(record.value) {
-                    Ok(kind) if !kind.is_known() => UnreadableRecord::Unknown(UnknownRecord::Metadata(kind)),
-                    _ => UnreadableRecord::Damaged(error),
-                }
-            })
-        }
+        None => match VersionedRecord::decode(record.value) {
+            Ok(decoded) => Ok(RecordContent::Metadata(decoded)),
+            Err(error) => match RecordKind::of(record.value) {
+                Ok(kind) if !kind.is_known() => Err(UnreadableRecord::Unknown(UnknownRecord::Metadata(kind))),
+                _ => Err(UnreadableRecord::Damaged(error)),
+            },
+        },
     }
 }

@@ -58,6 +58,7 @@ impl EpochCheckpoint {
     }
 
     fn to_text(&self) -> String {
+        // The first line is the version of the format, and the second the number of entries.
         let mut text = format!("0\n{}\n", self.0.len());
         for (epoch, start) in &self.0 {
             // Writing to a string can't fail.

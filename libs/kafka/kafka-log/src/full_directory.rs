@@ -55,10 +55,12 @@ pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
     if names.is_empty() {
         return Ok(DirectoryOccupancy::Free);
     }
+
     let is_begun = names.iter().any(|name| name == BEGUN);
-    let ours = [BEGUN, BOOTSTRAP_CHECKPOINT, PARTITION_DIR];
+    let our_names = [BEGUN, BOOTSTRAP_CHECKPOINT, PARTITION_DIR];
     // Without the marker file every entry is foreign, even if it has one of our names.
-    let foreign = names.into_iter().find(|name| !is_begun || !ours.contains(&finished_name(name)));
+    let is_ours = |name: &str| is_begun && our_names.contains(&finished_name(name));
+    let foreign = names.into_iter().find(|name| !is_ours(name));
     match foreign {
         Some(name) => Ok(DirectoryOccupancy::Foreign(name)),
         None => Ok(DirectoryOccupancy::Begun),
@@ -94,19 +96,22 @@ fn write_on(disk: &FileSystem, dir: &Path, properties: &MetaProperties, image: &
     disk.create_dir(dir)?;
     let layout = DirectoryLayout::new(dir);
     let _lock = DirectoryLock::acquire(&layout.lock())?;
+
     match occupancy(dir)? {
         DirectoryOccupancy::Free => {}
-        DirectoryOccupancy::Begun => clear(disk, &layout)?,
+        DirectoryOccupancy::Begun => remove_interrupted_write(disk, &layout)?,
         DirectoryOccupancy::Formatted(_) => return refuse(format!("{} is formatted already", dir.display())),
         DirectoryOccupancy::Foreign(name) => {
             return refuse(format!("{} holds {name}; use an empty directory", dir.display()));
         }
     }
+
     let begun = dir.join(BEGUN);
     let file = disk.create(&begun)?;
     file.write_at(properties.to_text().as_bytes(), 0)?;
     file.sync()?;
     disk.sync_dir(dir)?;
+
     write_log(disk, &layout, image, version)?;
     Ok(disk.rename(&begun, &layout.meta_properties())?)
 }
@@ -132,13 +137,13 @@ pub(super) fn write_log(
     disk.replace(&layout.partition_metadata(), partition_metadata().as_bytes())?;
 
     let mut bootstrap = SnapshotWriter::create_bootstrap(disk, layout.bootstrap_checkpoint(), image.timestamp())
-        .map_err(not_written)?;
+        .map_err(to_write_error)?;
     for record in bootstrap_records(version) {
-        bootstrap.push(&record).map_err(not_written)?;
+        bootstrap.push(&record).map_err(to_write_error)?;
     }
-    bootstrap.finish().map_err(not_written)?;
+    bootstrap.finish().map_err(to_write_error)?;
 
-    let id = write_snapshot(disk, &layout.partition(), image).map_err(not_written)?;
+    let id = write_snapshot(disk, &layout.partition(), image).map_err(to_write_error)?;
     let path = layout.partition().join(id.file_name());
     let read_back = SnapshotReader::open(&path).and_then(|reader| reader.load(id.position())).map_err(Error::from)?;
     if !read_back.same_metadata(image) {
@@ -148,7 +153,7 @@ pub(super) fn write_log(
     Ok(())
 }
 
-fn not_written(error: SnapshotError) -> Error {
+fn to_write_error(error: SnapshotError) -> Error {
     let kind = match &error {
         SnapshotError::Disk(_) => ErrorKind::Unavailable,
         SnapshotError::Record { .. } | SnapshotError::Unwritable(_) => ErrorKind::Invalid,
@@ -157,7 +162,7 @@ fn not_written(error: SnapshotError) -> Error {
 }
 
 /// Removes the remains of an interrupted write. The file that marks the directory as begun is removed last.
-fn clear(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
+fn remove_interrupted_write(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
     remove_log(disk, layout)?;
     disk.remove(&layout.root().join(BEGUN))?;
     Ok(disk.sync_dir(layout.root())?)

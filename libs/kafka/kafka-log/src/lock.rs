@@ -43,7 +43,7 @@ impl DirectoryLock {
         if !system::is_held(&file).context("check the lock", &path)? {
             return Ok(None);
         }
-        Ok(Some(named_holder(&file, &path)))
+        Ok(Some(describe_holder(&file, &path)))
     }
 
     /// Takes the lock, or returns an error that names its holder.
@@ -54,19 +54,19 @@ impl DirectoryLock {
         let options = OpenOptions::new().read(true).write(true).create(true).truncate(false).to_owned();
         let file = options.open(path).context("open the lock", path)?;
         if !system::try_lock(&file).context("lock", path)? {
-            let holder = named_holder(&file, path);
+            let holder = describe_holder(&file, path);
             let dir = path.parent().unwrap_or(path).display();
             let message = format!("the data directory {dir} is in use by {holder}; stop that process first");
             return Err(Error::not_applied(ErrorKind::Unavailable, message));
         }
         let mut lock = Self { file };
-        lock.sign().context("write to", path)?;
+        lock.write_process_id().context("write to", path)?;
         Ok(lock)
     }
 
     /// Writes our process id into the file, so that others can name the holder in their errors. The lock itself is the
     /// operating system's, and does not depend on this.
-    fn sign(&mut self) -> io::Result<()> {
+    fn write_process_id(&mut self) -> io::Result<()> {
         self.file.set_len(0)?;
         writeln!(self.file, "{}", std::process::id())
     }
@@ -81,8 +81,8 @@ impl Drop for DirectoryLock {
     }
 }
 
-fn named_holder(file: &File, path: &Path) -> String {
-    match holder(file, path) {
+fn describe_holder(file: &File, path: &Path) -> String {
+    match find_holder_id(file, path) {
         Some(id) => format!("process {id}"),
         None => "another process".to_owned(),
     }
@@ -90,7 +90,7 @@ fn named_holder(file: &File, path: &Path) -> String {
 
 /// The id of the process that holds the lock. For Kafka's kind of lock the kernel reports it. For ours it does not, so
 /// we read the id that the holder wrote into the file.
-fn holder(file: &File, path: &Path) -> Option<String> {
+fn find_holder_id(file: &File, path: &Path) -> Option<String> {
     if let Some(id) = system::holder(file) {
         return Some(id.to_string());
     }

@@ -51,7 +51,8 @@ impl MetaProperties {
             other => other.context("read", path)?,
         };
         let properties = Properties::from_latin1(&bytes).map_err(FormatError::new);
-        properties.and_then(|properties| Self::of(&properties)).map(Some).map_err(|reason| {
+        let parsed = properties.and_then(|properties| Self::of(&properties));
+        parsed.map(Some).map_err(|reason| {
             let message = format!("{} is not a valid meta.properties: {reason}", path.display());
             Error::not_applied(ErrorKind::Corrupt, message)
         })

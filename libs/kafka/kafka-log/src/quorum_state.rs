@@ -109,6 +109,7 @@ struct QuorumStateV1 {
     data_version: i16,
 }
 
+/// The one field that all versions have, which says how to parse the rest.
 #[derive(Deserialize)]
 struct AnyVersion {
     data_version: i16,
@@ -139,11 +140,11 @@ impl FoundQuorumState {
     /// # Errors
     /// Why it is not a quorum state of a known version.
     pub fn parse(text: &str) -> std::result::Result<Self, FormatError> {
-        let wrong =
+        let malformed =
             |error: serde_json::Error| FormatError::new(format!("it is not a quorum state in Kafka's format: {error}"));
-        match serde_json::from_str::<AnyVersion>(text).map_err(wrong)?.data_version {
+        match serde_json::from_str::<AnyVersion>(text).map_err(malformed)?.data_version {
             0 => {
-                let found: QuorumStateV0 = serde_json::from_str(text).map_err(wrong)?;
+                let found: QuorumStateV0 = serde_json::from_str(text).map_err(malformed)?;
                 Ok(Self {
                     version: found.data_version,
                     leader: NodeId(found.leader_id).known(),
@@ -154,7 +155,7 @@ impl FoundQuorumState {
                 })
             }
             1 => {
-                let found: QuorumStateV1 = serde_json::from_str(text).map_err(wrong)?;
+                let found: QuorumStateV1 = serde_json::from_str(text).map_err(malformed)?;
                 let directory: Uuid = found.voted_directory_id.parse().map_err(|error| {
                     FormatError::new(format!("it is not a quorum state in Kafka's format: votedDirectoryId: {error}"))
                 })?;

@@ -34,16 +34,18 @@ impl LogReader {
     pub(crate) fn read_batch(&mut self) -> Result<Option<LogBatch>, LogError> {
         self.map_next_batch(|batch| {
             let header = *batch.header();
-            let records = match header.control {
-                true => check_control(batch).map(|()| Vec::new()),
-                false => decode_records(batch),
+            let records = if header.control {
+                check_control(batch)?;
+                Vec::new()
+            } else {
+                decode_records(batch)?
             };
             Ok(LogBatch {
                 base_offset: header.base_offset,
                 end_offset: header.end_offset(),
                 epoch: header.epoch,
                 timestamp: header.timestamp,
-                records: records?.into(),
+                records: records.into(),
             })
         })
     }
@@ -58,6 +60,7 @@ impl LogReader {
             if expected >= self.end {
                 return Ok(None);
             }
+
             let reader = match &mut self.current {
                 Some(reader) => reader,
                 None => self.current.insert(open_at(&self.segments, expected)?),
@@ -74,6 +77,7 @@ impl LogReader {
                 }
                 continue;
             };
+
             let header = *batch.header();
             // The index is sparse, so the reader may have been opened before the batch that is wanted.
             if header.end_offset() <= expected {

@@ -52,20 +52,22 @@ impl BatchReader {
     ///
     /// After damage the reader does not move on, because the boundaries of what follows are unknown.
     pub(crate) fn read_batch(&mut self, expected: Option<Offset>) -> Result<Option<RecordBatch<'_>>, LogError> {
-        let left = self.end.saturating_sub(self.position);
-        if left == 0 {
+        let remaining = self.end.saturating_sub(self.position);
+        if remaining == 0 {
             return Ok(None);
         }
-        self.fill(0, left.min(HEADER_LEN as u64))?;
+
+        self.fill(0, remaining.min(HEADER_LEN as u64))?;
         // Parsing the header checks that the size is at most 8 MiB. Only then is memory allocated for the rest.
         let parsed = match BatchHeader::parse(&self.buffer) {
             Ok(header) => {
                 let already_read = self.buffer.len();
-                self.fill(already_read, left.min(header.size as u64))?;
+                self.fill(already_read, remaining.min(header.size as u64))?;
                 RecordBatch::parse(&self.buffer)
             }
             Err(flaw) => Err(flaw),
         };
+
         match parsed {
             Ok(batch) => {
                 self.position += batch.bytes().len() as u64;

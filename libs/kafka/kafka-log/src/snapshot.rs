@@ -29,10 +29,12 @@ pub struct SnapshotWriter {
     file: DiskFile,
     target: PathBuf,
     position: u64,
+    /// The offset of the first record in `batch`.
     next: Offset,
     epoch: KRaftLeaderEpoch,
     timestamp: TimestampMs,
     batch: BatchBuilder,
+    /// A buffer for encoding records, which is reused.
     frame: Vec<u8>,
     finished: bool,
 }
@@ -94,6 +96,7 @@ impl SnapshotWriter {
             frame: Vec::new(),
             finished: false,
         };
+
         let header = SnapshotHeaderRecord { last_contained_log_timestamp: last_contained, ..Default::default() };
         writer.write_control(&header.into())?;
         Ok(writer)
@@ -180,7 +183,7 @@ pub struct SnapshotReader {
     file: BatchReader,
     sequence: BatchSequence,
     last_contained: TimestampMs,
-    complete: bool,
+    has_read_footer: bool,
 }
 
 impl SnapshotReader {
@@ -192,12 +195,13 @@ impl SnapshotReader {
         let batch = file.read_batch(None)?.ok_or_else(|| damage("the file is empty".to_owned()))?;
         sequence.check_and_advance(batch.header()).map_err(|error| damage(error.to_string()))?;
         check_control(&batch).map_err(|error| damage(error.to_string()))?;
+
         let first = batch.records().next().and_then(Result::ok).and_then(|record| record.control());
         let last_contained = match first {
             Some(Ok(ControlRecord::SnapshotHeader(header))) => header.last_contained_log_timestamp,
             _ => return Err(damage("it does not start with a snapshot header".to_owned()).into()),
         };
-        Ok(Self { file, sequence, last_contained, complete: false })
+        Ok(Self { file, sequence, last_contained, has_read_footer: false })
     }
 
     /// The records of the next batch of metadata, or `None` after the footer.
@@ -220,18 +224,19 @@ impl SnapshotReader {
             let path = self.file.path().to_owned();
             let damage = |reason| FileDamage { file: path.clone(), position, offset: None, reason };
             let Some(batch) = self.file.read_batch(None)? else {
-                return match self.complete {
-                    true => Ok(None),
-                    false => Err(damage("it has no footer: it was not written to its end".to_owned()).into()),
-                };
+                if self.has_read_footer {
+                    return Ok(None);
+                }
+                return Err(damage("it has no footer: it was not written to its end".to_owned()).into());
             };
-            if self.complete {
+            if self.has_read_footer {
                 return Err(damage("a batch follows the footer".to_owned()).into());
             }
+
             self.sequence.check_and_advance(batch.header()).map_err(|error| damage(error.to_string()))?;
             if batch.header().control {
                 check_control(&batch).map_err(|error| damage(error.to_string()))?;
-                self.complete = batch.records().flatten().any(|record| is_footer(&record));
+                self.has_read_footer = batch.records().flatten().any(|record| is_footer(&record));
                 continue;
             }
             return read(&batch).map(Some).map_err(|reason| damage(reason.to_string()).into());

@@ -32,7 +32,7 @@ struct LogSegment {
 
 impl LogSegment {
     /// Accounts for a batch at the end of the segment, and adds it to the index if an entry is due.
-    fn note(&mut self, header: &BatchHeader) {
+    fn add_batch(&mut self, header: &BatchHeader) {
         if self.index.last().is_none_or(|(_, position)| self.size - position >= INDEX_INTERVAL) {
             self.index.push((header.base_offset, self.size));
         }
@@ -60,7 +60,7 @@ impl LogSegments {
         Some((segment.file.path().to_owned(), *position))
     }
 
-    fn with<T>(&self, change: impl FnOnce(&mut VecDeque<LogSegment>) -> T) -> T {
+    fn with_write_lock<T>(&self, change: impl FnOnce(&mut VecDeque<LogSegment>) -> T) -> T {
         change(&mut self.0.write())
     }
 
@@ -134,13 +134,13 @@ impl SegmentWriter {
         kept: KnownLogState<'_>,
     ) -> Result<(Self, Option<LogTruncation>), LogError> {
         let keep_until = kept.end;
-        let mut names = list_segments(dir)?;
-        for replaced in names.extract_if(.., |base| *base < kept.restarted_at) {
+        let mut bases = list_segments(dir)?;
+        for replaced in bases.extract_if(.., |base| *base < kept.restarted_at) {
             disk.remove(&dir.join(segment_name(replaced)))?;
         }
 
         // Segments that start after the kept end are cut, so they do not determine where the log starts.
-        let start = names.first().copied().filter(|base| *base <= keep_until).unwrap_or(keep_until);
+        let start = bases.first().copied().filter(|base| *base <= keep_until).unwrap_or(keep_until);
         let mut writer = Self {
             disk: disk.clone(),
             dir: dir.to_owned(),
@@ -156,7 +156,7 @@ impl SegmentWriter {
 
         let mut sequence = BatchSequence::starting_at(start);
         let mut cut = LogTruncation { bytes: 0, torn: None };
-        for base in names {
+        for base in bases {
             writer.open_segment(base, kept, &mut sequence, &mut cut)?;
         }
         if writer.end != keep_until {
@@ -176,7 +176,7 @@ impl SegmentWriter {
             writer.epochs.observe(epoch, start);
         }
         writer.synced = writer.end;
-        let truncation = (cut.bytes > 0).then_some(cut);
+        let truncation = if cut.bytes > 0 { Some(cut) } else { None };
         Ok((writer, truncation))
     }
 
@@ -225,8 +225,8 @@ impl SegmentWriter {
             }
 
             *sequence = advanced;
-            segment.note(&header);
-            self.observe(&header);
+            segment.add_batch(&header);
+            self.track_epoch(&header);
             self.end = sequence.next;
         }
 
@@ -237,7 +237,7 @@ impl SegmentWriter {
             segment.file.set_len(segment.size)?;
             segment.file.sync()?;
         }
-        self.segments.with(|segments| segments.push_back(segment));
+        self.segments.with_write_lock(|segments| segments.push_back(segment));
         Ok(())
     }
 
@@ -256,12 +256,12 @@ impl SegmentWriter {
         &self.epoch_start_times
     }
 
-    /// Records a batch. The first batch of an epoch is its LeaderChange, the epoch's only control batch.
-    fn observe(&mut self, header: &BatchHeader) {
+    /// Records the epoch of a batch. The first batch of an epoch is its LeaderChange, the epoch's only control batch.
+    fn track_epoch(&mut self, header: &BatchHeader) {
         let is_new = self.epochs.last().is_none_or(|last| last < header.epoch);
         self.epochs.observe(header.epoch, header.base_offset);
         if is_new {
-            self.forget_epochs();
+            self.prune_epoch_start_times();
             if header.control {
                 self.epoch_start_times.insert(header.epoch, header.timestamp);
             }
@@ -269,7 +269,7 @@ impl SegmentWriter {
     }
 
     /// Removes the start times of epochs that are no longer in the log.
-    fn forget_epochs(&mut self) {
+    fn prune_epoch_start_times(&mut self) {
         let epochs = self.epochs.as_slice();
         self.epoch_start_times.retain(|known_epoch, _| epochs.iter().any(|(epoch, _)| epoch == known_epoch));
     }
@@ -285,7 +285,7 @@ impl SegmentWriter {
     }
 
     fn last_path(&self) -> Option<PathBuf> {
-        self.segments.with(|segments| segments.back().map(|segment| segment.file.path().to_owned()))
+        self.segments.with_write_lock(|segments| segments.back().map(|segment| segment.file.path().to_owned()))
     }
 
     /// Appends a batch at the log's end.
@@ -293,19 +293,20 @@ impl SegmentWriter {
     /// After an error the log may have a torn end and must not be written to again.
     pub fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> DiskResult<()> {
         debug_assert_eq!(header.base_offset, self.end, "batches are appended without gaps");
-        let needs_new_segment = self.segments.with(|segments| {
+        let needs_new_segment = self.segments.with_write_lock(|segments| {
             segments.back().is_none_or(|last| last.size > 0 && last.size + header.size as u64 > self.segment_bytes)
         });
         if needs_new_segment {
             self.roll()?;
         }
-        self.segments.with(|segments| {
+        self.segments.with_write_lock(|segments| {
             let Some(last) = segments.back_mut() else { return Ok(()) };
             last.file.write_at(bytes, last.size)?;
-            last.note(header);
+            last.add_batch(header);
             Ok(())
         })?;
-        self.observe(header);
+
+        self.track_epoch(header);
         self.end = header.end_offset();
         Ok(())
     }
@@ -316,7 +317,7 @@ impl SegmentWriter {
         let file = self.disk.create(&self.dir.join(segment_name(self.end)))?;
         self.disk.sync_dir(&self.dir)?;
         let segment = LogSegment { base: self.end, file, size: 0, end: self.end, index: Vec::new() };
-        self.segments.with(|segments| segments.push_back(segment));
+        self.segments.with_write_lock(|segments| segments.push_back(segment));
         Ok(())
     }
 
@@ -325,7 +326,7 @@ impl SegmentWriter {
         if self.synced == self.end {
             return Ok(());
         }
-        let last = self.segments.with(|segments| segments.back().map(|segment| segment.file.clone()));
+        let last = self.segments.with_write_lock(|segments| segments.back().map(|segment| segment.file.clone()));
         if let Some(file) = last {
             file.sync()?;
         }
@@ -340,14 +341,16 @@ impl SegmentWriter {
 
     /// Truncates everything that was appended since `mark`. None of it may have been announced to readers yet.
     pub fn cut_back(&mut self, mark: TruncationPoint) -> Result<(), LogError> {
-        while self.segments.with(|segments| segments.back().is_some_and(|last| last.base >= mark.end)) {
-            if let Some(segment) = self.segments.with(VecDeque::pop_back) {
+        while self.segments.with_write_lock(|segments| segments.back().is_some_and(|last| last.base >= mark.end)) {
+            if let Some(segment) = self.segments.with_write_lock(VecDeque::pop_back) {
                 self.disk.remove(segment.file.path())?;
             }
         }
+
         // In the segment that is now the last, find the byte position at which `mark` lies, and truncate the file
         // there.
-        if let Some((path, position)) = mark.end.0.checked_sub(1).and_then(|last| self.segments.locate(Offset(last))) {
+        let last_kept = mark.end.0.checked_sub(1).map(Offset);
+        if let Some((path, position)) = last_kept.and_then(|offset| self.segments.locate(offset)) {
             let mut reader = BatchReader::open(&path, position)?;
             let mut size = position;
             while let Some(batch) = reader.read_batch(None)? {
@@ -356,7 +359,7 @@ impl SegmentWriter {
                 }
                 size += batch.header().size as u64;
             }
-            self.segments.with(|segments| match segments.back_mut() {
+            self.segments.with_write_lock(|segments| match segments.back_mut() {
                 Some(last) => {
                     last.size = size;
                     last.end = mark.end;
@@ -366,8 +369,9 @@ impl SegmentWriter {
                 None => Ok(()),
             })?;
         }
+
         self.epochs.truncate(mark.end);
-        self.forget_epochs();
+        self.prune_epoch_start_times();
         self.end = mark.end;
         self.synced = self.synced.min(mark.end);
         Ok(())
@@ -376,15 +380,15 @@ impl SegmentWriter {
     /// Removes segments that lie entirely before `offset` (exclusive), except the last one. Returns the new start.
     pub fn remove_before(&mut self, offset: Offset) -> DiskResult<Offset> {
         loop {
-            let second = self.segments.with(|segments| segments.get(1).map(|segment| segment.base));
-            let Some(start) = second.filter(|base| *base <= offset) else { break };
-            if let Some(segment) = self.segments.with(VecDeque::pop_front) {
+            let second_base = self.segments.with_write_lock(|segments| segments.get(1).map(|segment| segment.base));
+            let Some(start) = second_base.filter(|base| *base <= offset) else { break };
+            if let Some(segment) = self.segments.with_write_lock(VecDeque::pop_front) {
                 self.disk.remove(segment.file.path())?;
             }
             self.start = start;
         }
         self.epochs.trim(self.start);
-        self.forget_epochs();
+        self.prune_epoch_start_times();
         self.disk.sync_dir(&self.dir)?;
         Ok(self.start)
     }
@@ -392,7 +396,8 @@ impl SegmentWriter {
     /// Drops the whole log and continues at `position`, where a received snapshot ends. The files are removed with
     /// [`Self::remove_replaced`].
     pub fn restart_at(&mut self, position: Position) {
-        self.replaced = self.segments.with(|segments| segments.drain(..).map(|segment| segment.base).collect());
+        self.replaced =
+            self.segments.with_write_lock(|segments| segments.drain(..).map(|segment| segment.base).collect());
         let offset = position.end_offset;
         self.epochs = EpochCheckpoint::default();
         self.epoch_start_times.clear();

@@ -79,9 +79,9 @@ impl RetryBackoff {
         self.refusals = 0;
     }
 
-    /// The pause after `trouble`. A transient error does not reset the number of refusals; only a success does.
-    pub fn pause_after(&mut self, trouble: &ChannelError) -> Duration {
-        match trouble {
+    /// The pause after `error`. A transient error does not reset the number of refusals; only a success does.
+    pub fn pause_after(&mut self, error: &ChannelError) -> Duration {
+        match error {
             ChannelError::Transient(_) => PAUSE,
             ChannelError::Refused(_) => {
                 self.refusals = self.refusals.saturating_add(1);
@@ -103,8 +103,8 @@ impl From<kafka_config::ConfigError> for ChannelError {
     }
 }
 
-/// Why a connection can't go on: a message is malformed, a login has failed, or the other side is gone. It is written to the log,
-/// and never sent.
+/// Why a connection can't go on: a message is malformed, a login has failed, or the other side is gone. It is written
+/// to the log, and never sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ConnectionError(String);
@@ -131,7 +131,7 @@ mod tests {
         let passing = ChannelError::Transient(String::new());
         let refused = ChannelError::Refused(String::new());
         let mut pauses = RetryBackoff::default();
-        let mut after = |trouble: &ChannelError| pauses.pause_after(trouble).as_millis();
+        let mut after = |error: &ChannelError| pauses.pause_after(error).as_millis();
         assert_eq!([after(&passing), after(&passing)], [100, 100]);
         assert_eq!([after(&refused), after(&refused), after(&passing), after(&refused)], [5_000, 10_000, 100, 20_000]);
         assert_eq!((0..100).map(|_| after(&refused)).max(), Some(300_000));

@@ -17,7 +17,10 @@ pub const REQUEST_BYTES_MAX: usize = 2 << 20;
 const REQUEST_WITHIN: Duration = Duration::from_secs(30);
 
 /// Memory is allocated in steps of this size, so that a client gets none by merely announcing a large request.
-const CHUNK: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The size of the length that precedes each frame.
+const LENGTH_BYTES: usize = 4;
 
 /// Why there is no next frame.
 #[derive(Debug, thiserror::Error)]
@@ -41,8 +44,8 @@ pub(crate) fn encode_frame(
     let mut frame = BytesMut::new();
     frame.put_i32(0);
     encode(&mut frame)?;
-    let length = i32::try_from(frame.len() - 4).map_err(ConnectionError::new)?;
-    frame[..4].copy_from_slice(&length.to_be_bytes());
+    let length = i32::try_from(frame.len() - LENGTH_BYTES).map_err(ConnectionError::new)?;
+    frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     Ok(frame.freeze())
 }
 
@@ -60,7 +63,8 @@ impl FrameStart {
         stream: &mut (impl AsyncRead + Unpin),
         idle_max: Duration,
     ) -> Result<Option<Self>, FrameError> {
-        let mut length = [0; 4];
+        // The connection may be idle until the first byte arrives.
+        let mut length = [0; LENGTH_BYTES];
         let first = timeout(idle_max, stream.read(&mut length[..1])).await.map_err(|_| FrameError::Idle(idle_max))?;
         match first {
             Ok(0) => return Ok(None),
@@ -68,6 +72,7 @@ impl FrameStart {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             first => first?,
         };
+
         let start = async {
             stream.read_exact(&mut length[1..]).await.map_err(classify_read_error)?;
             let announced = i32::from_be_bytes(length);
@@ -85,7 +90,7 @@ impl FrameStart {
         let Self { length, key: mut frame } = self;
         let rest = async {
             while frame.len() < length {
-                let room = (length - frame.len()).min(CHUNK);
+                let room = (length - frame.len()).min(CHUNK_BYTES);
                 frame.reserve(room);
                 if (&mut *stream).take(room as u64).read_buf(&mut frame).await? == 0 {
                     return Err(FrameError::Truncated);

@@ -44,16 +44,22 @@ fn decode<M: Decodable>(
     is_flexible: bool,
     fields_max: u32,
 ) -> Result<M, ConnectionError> {
-    let decode_error = |error, has_too_many_fields| match has_too_many_fields {
-        true => ConnectionError::new(format!("it has more than {fields_max} fields")),
-        false => ConnectionError::new(format!("{error:#}").trim()),
+    let decode_error = |error, has_too_many_fields: bool| {
+        if has_too_many_fields {
+            ConnectionError::new(format!("it has more than {fields_max} fields"))
+        } else {
+            ConnectionError::new(format!("{error:#}").trim())
+        }
     };
+
     if is_flexible {
         let mut guarded = CheckedBytes { fields: FieldBudget::up_to(fields_max), ..CheckedBytes::new(bytes) };
         return M::decode(&mut guarded, version).map_err(|error| decode_error(error, guarded.fields.are_too_many()));
     }
-    let mut clamped = CappedLengths::new(bytes.clone(), fields_max);
-    M::decode(&mut clamped, version).map_err(|error| decode_error(error, clamped.fields.are_too_many()))?;
+
+    // The first pass only proves that the lengths are sound. Its result is dropped, because its numbers are capped.
+    let mut capped = CappedLengths::new(bytes.clone(), fields_max);
+    M::decode(&mut capped, version).map_err(|error| decode_error(error, capped.fields.are_too_many()))?;
     M::decode(&mut bytes, version).map_err(|error| decode_error(error, false))
 }
 

@@ -4,7 +4,7 @@ use regex_lite::{Captures, Regex};
 
 /// Does what Java's `replaceAll` does, or `replaceFirst` if `all` is false. Unlike the `regex` crate, Java also
 /// replaces an empty match that directly follows another match. Returns `None` where Java would throw an exception.
-pub(crate) fn replaced(text: &str, pattern: &Regex, replacement: &str, all: bool) -> Option<String> {
+pub(crate) fn replace_matches(text: &str, pattern: &Regex, replacement: &str, all: bool) -> Option<String> {
     let mut name = String::new();
     let mut copied_up_to = 0;
     let mut search_from = 0;
@@ -18,6 +18,8 @@ pub(crate) fn replaced(text: &str, pattern: &Regex, replacement: &str, all: bool
         if !all {
             break;
         }
+
+        // Step over one character after an empty match, or the same match would be found again.
         let next_char_len = text[found.end()..].chars().next().map_or(1, char::len_utf8);
         search_from = if found.is_empty() { found.end() + next_char_len } else { found.end() };
     }

@@ -51,16 +51,19 @@ pub fn read_authorities(file: &Path) -> Result<Arc<RootCertStore>> {
 /// `Invalid`: the file can't be read, or has no private key that is usable.
 pub fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>> {
     PrivateKeyDer::from_pem_file(file).map_err(|error| {
-        let encrypted = std::fs::read(file).is_ok_and(|bytes| {
-            let marks: [&[u8]; 2] = [b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED"];
-            marks.iter().any(|mark| bytes.windows(mark.len()).any(|window| window == *mark))
-        });
-        if encrypted {
+        if has_encrypted_key(file) {
             let remedy = "decrypt it with `openssl pkey -in KEY -out PLAIN` and restrict that file's permissions";
             return unusable(file, format!("its private key is encrypted, which can't be read here: {remedy}"));
         }
         unusable(file, error)
     })
+}
+
+/// Whether the file has the header of an encrypted key, in PKCS #8 or in OpenSSL's older format.
+fn has_encrypted_key(file: &Path) -> bool {
+    let Ok(bytes) = std::fs::read(file) else { return false };
+    let headers: [&[u8]; 2] = [b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED"];
+    headers.iter().any(|header| bytes.windows(header.len()).any(|window| window == *header))
 }
 
 /// The only cryptography provider of this program. It is passed to rustls explicitly, because another crate may add a
@@ -77,7 +80,7 @@ const RELOAD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub struct ReloadingValue<T> {
     files: Vec<PathBuf>,
     read: Box<dyn Fn() -> Result<T> + Send + Sync>,
-    present: Mutex<LoadedValue<T>>,
+    loaded: Mutex<LoadedValue<T>>,
 }
 
 struct LoadedValue<T> {
@@ -90,7 +93,7 @@ struct LoadedValue<T> {
 /// Modification time and size, which show that a file has changed. `None`: the file's metadata can't be read.
 type FileStamp = Option<(SystemTime, u64)>;
 
-fn stamps(files: &[PathBuf]) -> Vec<FileStamp> {
+fn read_stamps(files: &[PathBuf]) -> Vec<FileStamp> {
     let stamp = |file: &PathBuf| {
         let metadata = std::fs::metadata(file).ok()?;
         Some((metadata.modified().ok()?, metadata.len()))
@@ -104,34 +107,34 @@ impl<T: Clone> ReloadingValue<T> {
     /// # Errors
     /// Any error that `read` returns.
     pub fn new(files: Vec<PathBuf>, read: impl Fn() -> Result<T> + Send + Sync + 'static) -> Result<Self> {
-        let stamps = stamps(&files);
-        let present = LoadedValue { value: read()?, stamps, last_checked: Instant::now() };
-        Ok(Self { files, read: Box::new(read), present: Mutex::new(present) })
+        let stamps = read_stamps(&files);
+        let loaded = LoadedValue { value: read()?, stamps, last_checked: Instant::now() };
+        Ok(Self { files, read: Box::new(read), loaded: Mutex::new(loaded) })
     }
 
     /// The current value. If the changed files can't be used, the old value is kept and a warning is logged.
     pub fn current(&self) -> T {
-        let mut present = self.present.lock();
-        if present.last_checked.elapsed() >= RELOAD_CHECK_INTERVAL {
-            self.reload_if_changed(&mut present);
+        let mut loaded = self.loaded.lock();
+        if loaded.last_checked.elapsed() >= RELOAD_CHECK_INTERVAL {
+            self.reload_if_changed(&mut loaded);
         }
-        present.value.clone()
+        loaded.value.clone()
     }
 
-    fn reload_if_changed(&self, present: &mut LoadedValue<T>) {
-        present.last_checked = Instant::now();
-        let stamps = stamps(&self.files);
-        if stamps == present.stamps {
+    fn reload_if_changed(&self, loaded: &mut LoadedValue<T>) {
+        loaded.last_checked = Instant::now();
+        let stamps = read_stamps(&self.files);
+        if stamps == loaded.stamps {
             return;
         }
         match (self.read)() {
             Ok(value) => {
                 tracing::info!(files = ?self.files, "the certificates were reloaded");
-                present.value = value;
+                loaded.value = value;
             }
             Err(error) => tracing::warn!(%error, "the renewed certificates can't be used; the old ones stay in use"),
         }
-        present.stamps = stamps;
+        loaded.stamps = stamps;
     }
 }
 
@@ -151,9 +154,9 @@ mod tests {
         };
         let made = ReloadingValue::new(vec![file.clone()], read).unwrap();
         let look = || {
-            let mut present = made.present.lock();
-            made.reload_if_changed(&mut present);
-            present.value.clone()
+            let mut loaded = made.loaded.lock();
+            made.reload_if_changed(&mut loaded);
+            loaded.value.clone()
         };
         assert_eq!(look(), "one");
         for (written, expected) in [("another", "another"), ("broken", "another"), ("the third", "the third")] {

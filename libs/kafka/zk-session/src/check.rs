@@ -7,7 +7,7 @@ use super::{CreateMode, ZkCode, ZkOp};
 /// The server reads this number as "any version".
 const ANY_VERSION: ZkVersion = ZkVersion(-1);
 
-/// Whether ZooKeeper accepts it as a path (`PathUtils.validatePath`): absolute, without empty names, without `.` or
+/// Whether ZooKeeper accepts this path (`PathUtils.validatePath`): absolute, without empty names, without `.` or
 /// `..`, and without the characters that ZooKeeper excludes.
 pub(crate) fn is_path(path: &str) -> bool {
     let Some(names) = path.strip_prefix('/') else { return false };
@@ -18,7 +18,8 @@ fn is_name(name: &str) -> bool {
     !matches!(name, "" | "." | "..") && !name.chars().any(is_excluded)
 }
 
-/// ZooKeeper checks UTF-16, in which everything above U+FFFF consists of surrogates.
+/// Whether ZooKeeper refuses this character in a path. It checks UTF-16 and refuses surrogates, so every character
+/// above U+FFFF is refused too.
 fn is_excluded(c: char) -> bool {
     matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..)
 }
@@ -26,7 +27,7 @@ fn is_excluded(c: char) -> bool {
 /// The code with which an op is refused without being sent; `None` if it may be sent.
 pub(crate) fn refusal(op: &ZkOp) -> Option<ZkCode> {
     let path = match op {
-        // The number may be the whole name: for example, "/a/" creates "/a/0000000000".
+        // The sequence number may be the whole name: for example, "/a/" creates "/a/0000000000".
         ZkOp::Create { path, mode: CreateMode::PersistentSequential | CreateMode::EphemeralSequential, .. } => {
             path.strip_suffix('/').filter(|parent| !parent.is_empty()).unwrap_or(path)
         }

@@ -114,8 +114,12 @@ impl ZkOp {
     pub fn wire_size(&self, chroot_length: usize) -> usize {
         let path = INT + chroot_length + self.path().len();
         let body = match self {
+            // The path and the version.
             Self::Check { .. } | Self::Delete { .. } => path + INT,
+            // The path, the data with its length, and the version.
             Self::SetData { data, .. } => path + INT + data.len() + INT,
+            // The path, the data with its length, the ACL entries with their number, and the flags. Each entry has its
+            // permissions, and a scheme and an id with their lengths.
             Self::Create { data, acl, .. } => {
                 let entries =
                     acl.entries().iter().map(|entry| 3 * INT + entry.scheme.len() + entry.id.len()).sum::<usize>();

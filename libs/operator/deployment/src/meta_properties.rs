@@ -3,7 +3,7 @@
 //! A release in ZooKeeper mode refuses version 1 before it opens any log. Every cluster that began in KRaft mode has
 //! version 1.
 
-fn replace_beginnings(text: &str, replacements: [(&str, &str); 2]) -> String {
+fn replace_line_prefixes(text: &str, replacements: [(&str, &str); 2]) -> String {
     let mut new = String::new();
     for line in text.split_inclusive('\n') {
         let replaced = replacements.iter().find_map(|(old, new)| Some(format!("{new}{}", line.strip_prefix(old)?)));
@@ -20,7 +20,7 @@ pub(crate) fn is_for_kraft_mode(text: &str) -> bool {
 /// Converts the file to version 1, so that an old release refuses to start. If it were started by mistake, it would
 /// apply ZooKeeper's outdated retention settings to the logs.
 pub(crate) fn convert_to_kraft_mode(text: &str) -> String {
-    replace_beginnings(text, [("version=0", "version=1"), ("broker.id=", "node.id=")])
+    replace_line_prefixes(text, [("version=0", "version=1"), ("broker.id=", "node.id=")])
 }
 
 /// Converts the file to version 0. `directory.id` is removed unless `keeps_directory_id`, because KRaft mode has given
@@ -28,7 +28,7 @@ pub(crate) fn convert_to_kraft_mode(text: &str) -> String {
 pub(crate) fn convert_to_zookeeper_mode(text: &str, keeps_directory_id: bool) -> String {
     let is_kept = |line: &&str| keeps_directory_id || !line.starts_with("directory.id=");
     let kept: String = text.split_inclusive('\n').filter(is_kept).collect();
-    replace_beginnings(&kept, [("version=1", "version=0"), ("node.id=", "broker.id=")])
+    replace_line_prefixes(&kept, [("version=1", "version=0"), ("node.id=", "broker.id=")])
 }
 
 #[cfg(test)]

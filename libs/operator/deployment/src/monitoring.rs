@@ -8,6 +8,21 @@ use crate::setup::{ControllerPort, FILE_NAME, MigrationFile};
 
 const PAGE: &str = "docs/reference/monitoring.md";
 
+/// The ports at which Kafka's controllers can be monitored. They inherit two ports of our controllers, which are free
+/// after the hand-over.
+struct MonitoringPorts {
+    /// The port at which our controllers replicate the log. Kafka's controllers use their own listener for that.
+    jmx: u16,
+    /// The port of our controllers' `/metrics`.
+    http: u16,
+}
+
+impl MonitoringPorts {
+    fn of(file: &MigrationFile) -> Self {
+        Self { jmx: file.controllers.port(ControllerPort::Peers), http: file.controllers.port(ControllerPort::Metrics) }
+    }
+}
+
 /// The advice to add `options`, which give Kafka's controllers this `access`, such as "JMX at port 9090". We never add
 /// them ourselves, because a hostile broker could then open a port on the controllers' machines.
 fn advise_on_options(file: &MigrationFile, access: &str, options: &[String]) -> String {
@@ -27,20 +42,21 @@ fn advise_on_options(file: &MigrationFile, access: &str, options: &[String]) -> 
 fn advise_on_kafkas_controllers(file: &MigrationFile, access: &MetricsAccess) -> String {
     if file.statefulset.is_some() {
         return format!(
-            "after the hand-over: Kafka's controllers have only the ports, agents and sidecars in {POD_TEMPLATE_FILE}, so see now \
-             that it has yours"
+            "after the hand-over: Kafka's controllers have only the ports, agents and sidecars in {POD_TEMPLATE_FILE}, so check now \
+             that this file has those that your monitoring needs"
         );
     }
-    let jmx_port = file.controllers.port(ControllerPort::Peers);
-    let http_port = file.controllers.port(ControllerPort::Metrics);
+
+    let ports = MonitoringPorts::of(file);
     match access {
         MetricsAccess::Exporter => {
-            "after the hand-over: Kafka's controllers have the same addresses, if controllers.exporter names it"
+            "after the hand-over: Kafka's controllers serve metrics at the same addresses, if you have set \
+             controllers.exporter to the checksum of the brokers' exporter"
                 .to_owned()
         }
-        MetricsAccess::JmxPort { options } => advise_on_options(file, &format!("JMX at port {jmx_port}"), options),
+        MetricsAccess::JmxPort { options } => advise_on_options(file, &format!("JMX at port {}", ports.jmx), options),
         MetricsAccess::Jolokia { option } => {
-            advise_on_options(file, &format!("Jolokia at port {http_port}"), std::slice::from_ref(option))
+            advise_on_options(file, &format!("Jolokia at port {}", ports.http), std::slice::from_ref(option))
         }
         MetricsAccess::OtherAgent(_) => format!(
             "after the hand-over: Kafka's controllers have no /metrics. If that agent monitors the brokers, write its option into \
@@ -60,13 +76,12 @@ fn name_access(access: &MetricsAccess) -> String {
 
 /// The advice for a broker with this process.
 pub(crate) fn advise_on_monitoring(file: &MigrationFile, process: &JavaProcess) -> Vec<MonitoringAdvice> {
-    let jmx_port = file.controllers.port(ControllerPort::Peers);
-    let http_port = file.controllers.port(ControllerPort::Metrics);
-    let targets = Vec::from_iter(file.controllers.hosts.iter().map(|host| format!("{host}:{http_port}"))).join(", ");
+    let ports = MonitoringPorts::of(file);
+    let targets = Vec::from_iter(file.controllers.hosts.iter().map(|host| format!("{host}:{}", ports.http))).join(", ");
     let new_alerts = format!("before the takeover: alert on /metrics at {targets}, as in {PAGE}");
 
     let mut advice = Vec::new();
-    for access in MetricsAccess::list(process, jmx_port, http_port) {
+    for access in MetricsAccess::list(process, ports.jmx, ports.http) {
         let before_takeover = if access == MetricsAccess::Exporter {
             format!(
                 "before the takeover: add {targets} to the job that scrapes the brokers, and sum over all targets, as in {PAGE}"
@@ -77,6 +92,7 @@ pub(crate) fn advise_on_monitoring(file: &MigrationFile, process: &JavaProcess) 
         let steps = vec![before_takeover, advise_on_kafkas_controllers(file, &access)];
         advice.push(MonitoringAdvice { found: name_access(&access), steps });
     }
+
     if advice.is_empty() {
         let found = "none, but a local program or a metrics reporter may read the metrics".to_owned();
         let afterwards =

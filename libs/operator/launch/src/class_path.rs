@@ -14,7 +14,8 @@ const BUNDLED: &str = "activation aopalliance argparse4j audience-annotations ca
 fn name_artifact(jar: &str) -> &str {
     let name = file_name(jar).trim_end_matches(".jar");
     let precedes_version = |dash: &usize| name[dash + 1..].starts_with(|character: char| character.is_ascii_digit());
-    &name[..name.match_indices('-').map(|(dash, _)| dash).find(precedes_version).unwrap_or(name.len())]
+    let end = name.match_indices('-').map(|(dash, _)| dash).find(precedes_version).unwrap_or(name.len());
+    &name[..end]
 }
 
 /// The class path entries that the new release needs in addition to its own jars, `new_jars`. Kafka's script puts these
@@ -23,25 +24,30 @@ pub(crate) fn list_added_entries(process: &JavaProcess, new_jars: &[String]) -> 
     let release_jars = process.find_server_jar().map(|jar| parent(&jar.path));
     let agents: Vec<_> = process.options().into_iter().filter(|option| option.starts_with("-javaagent:")).collect();
     let is_replaced = |path: &str| new_jars.iter().any(|jar| name_artifact(jar) == name_artifact(path));
+
     let carry_over = |ClassPathEntry { written, path }: &ClassPathEntry| {
         let name = file_name(path);
         if is_replaced(path) {
             return None;
         }
-        if Some(parent(path)) != release_jars {
-            // If the new release replaces one jar of a wildcard entry, the other jars must be listed one by one.
-            let is_partly_replaced =
-                process.class_path.iter().any(|other| other.written == *written && is_replaced(&other.path));
+
+        let is_outside_release = Some(parent(path)) != release_jars;
+        if is_outside_release {
             // Confluent's script adds further folders of its package.
             if written.contains("/../share/java/") {
                 return None;
             }
+            // If the new release replaces one jar of a wildcard entry, the other jars must be listed one by one.
+            let is_partly_replaced =
+                process.class_path.iter().any(|other| other.written == *written && is_replaced(&other.path));
             return if is_partly_replaced { Some(path.clone()) } else { Some(written.clone()) };
         }
+
         let is_bundled = BUNDLED.split(' ').any(|prefix| name.starts_with(prefix));
         let is_added = name.ends_with(".jar") && !is_bundled && !agents.iter().any(|agent| agent.contains(name));
         if is_added { Some(path.clone()) } else { None }
     };
+
     let mut entries: Vec<_> = process.class_path.iter().filter_map(carry_over).collect();
     entries.dedup();
     entries

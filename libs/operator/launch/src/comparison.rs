@@ -50,17 +50,20 @@ pub fn list_losses(old: &JavaProcess, new: &JavaProcess, dropped: &[String], lis
     let (ignored, kept): (Vec<_>, Vec<_>) = old.options().into_iter().partition(|option| is_dropped(option, dropped));
     let ignored = format!("{listeners} {}", ignored.join(" "));
     let kept = kept.join(" ");
+
     // An ephemeral port differs at each start, so it counts only if an option names it.
     let counts_as_lost = |port: &&u16| {
         let is_named = |text| list_numbers(text).any(|number| number == **port);
         (**port < old.first_ephemeral_port || is_named(&kept)) && !is_named(&ignored)
     };
+
     let is_open = |path: &str| {
         new.written_files.iter().any(|file| (parent(file), find_stem(file)) == (parent(path), find_stem(path)))
     };
     // Kafka writes each checkpoint to a `.tmp` file, which is open only for a moment.
     let files =
         old.written_files.iter().filter(|file| !file.ends_with(".tmp") && !ignored.contains(*file) && !is_open(file));
+
     let mut losses = list_lost_options(old, new, dropped);
     losses.extend(old.ports.difference(&new.ports).filter(counts_as_lost).map(|port| format!("the port {port}")));
     losses.extend(files.map(|file| format!("the log file {file}")));

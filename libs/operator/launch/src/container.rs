@@ -20,7 +20,7 @@ pub const RUNNING_FILE: &str = "/tmp/kafka-broker.properties";
 pub const NODE_VARIABLE: &str = "BROKER_NODE_IP";
 
 /// Ends each line of a start script that only a migration needs.
-const TEMPORARY: &str = " # until the end of the migration";
+const TEMPORARY_MARK: &str = " # until the end of the migration";
 
 /// The shell expression that a script uses in place of the present container's IP address, which will change.
 const OWN_ADDRESS: &str = "$(hostname -i | cut -d ' ' -f 1)";
@@ -103,17 +103,20 @@ impl ContainerTarget<'_> {
     /// A text as one word for bash, with the next container's name and address in place of the present ones.
     fn quote(&self, text: &str) -> String {
         let is_separator = |character: char| "=:/, ".contains(character);
-        let renew = |part: &str| {
+        let replace_host = |part: &str| {
             let host = part.trim_end_matches(is_separator);
-            let renewed = match host {
-                _ if self.addresses.iter().any(|address| address == host) => OWN_ADDRESS,
-                _ if self.node_address == Some(host) => "${BROKER_NODE_IP}",
-                _ if self.passing_name == Some(host) => "${HOSTNAME}",
-                _ => return escape_for_double_quotes(part),
+            let replacement = if self.addresses.iter().any(|address| address == host) {
+                OWN_ADDRESS
+            } else if self.node_address == Some(host) {
+                "${BROKER_NODE_IP}"
+            } else if self.passing_name == Some(host) {
+                "${HOSTNAME}"
+            } else {
+                return escape_for_double_quotes(part);
             };
-            format!("{renewed}{}", &part[host.len()..])
+            format!("{replacement}{}", &part[host.len()..])
         };
-        format!("\"{}\"", text.split_inclusive(is_separator).map(renew).collect::<String>())
+        format!("\"{}\"", text.split_inclusive(is_separator).map(replace_host).collect::<String>())
     }
 
     /// The `--override` arguments for those settings in `listeners` that contain the present container's name or
@@ -185,7 +188,8 @@ pub struct ContainerLaunch {
 }
 
 impl ContainerLaunch {
-    /// `listeners` are the new file's settings that may name the container.
+    /// Derives the launch from the broker's running process. `listeners` are the new file's settings that may name the
+    /// container.
     pub fn derive(
         process: &JavaProcess,
         copies: &CopiedPaths,
@@ -257,7 +261,7 @@ impl ContainerLaunch {
     pub fn render_for_migration(&self, name: &str, way_back: &WayBack, agent: Option<&str>) -> String {
         let fallback =
             format!("compgen -G {} >/dev/null || {{ clear_way; {}; }}", quote(&way_back.new_jar), self.fallback);
-        let mark = |line: String| format!("{line}{TEMPORARY}");
+        let mark = |line: String| format!("{line}{TEMPORARY_MARK}");
         let mut lines = vec![mark(format!("clear_way() {{ {}; }}", way_back.render_clearing())), mark(fallback)];
         lines.extend(self.exports.clone());
         if let Some(restore_ids) = way_back.edit_directory_ids(r"s/^#directory\.id=/directory.id=/") {
@@ -329,7 +333,7 @@ impl WayBack {
 /// Removes the lines that only the migration needs from a start script. What remains sets the broker's variables,
 /// including any that the operator has added.
 pub fn remove_temporary_lines(script: &str) -> String {
-    script.split_inclusive('\n').filter(|line| !line.trim_end().ends_with(TEMPORARY)).collect()
+    script.split_inclusive('\n').filter(|line| !line.trim_end().ends_with(TEMPORARY_MARK)).collect()
 }
 
 #[cfg(test)]

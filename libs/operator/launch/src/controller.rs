@@ -7,10 +7,10 @@ use kafka_config::controller_config::size_controller_heap;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use crate::{JavaProcess, UnitLine, file_name, render_unit};
+use crate::{JAVA_EXIT_ON_SIGTERM, JavaProcess, UnitLine, file_name, render_unit};
 
-/// No controller needs these system calls. They are listed by name, because systemd has groups only from version 231 on,
-/// and `@system-service` from 239 on.
+/// No controller needs these system calls. They are listed by name, because systemd has groups only from version 231
+/// on, and `@system-service` from 239 on.
 const DENIED_CALLS: &str = "~acct add_key bpf chroot clock_settime delete_module finit_module init_module kexec_load keyctl \
     mount open_by_handle_at perf_event_open pivot_root process_vm_readv process_vm_writev ptrace reboot request_key setns \
     settimeofday swapoff swapon umount2 unshare userfaultfd";
@@ -187,14 +187,15 @@ impl ControllerLaunch<'_> {
     fn list_variables(&self) -> Vec<String> {
         // A broker on the same machine depends on the page cache, so the heap is half of the available memory, within
         // bounds.
-        let (least, most) = size_controller_heap(self.partitions).into_inner();
+        let (heap_min_mib, heap_max_mib) = size_controller_heap(self.partitions).into_inner();
         let logging = if self.has_log4j_2 { "log4j2.configurationFile=" } else { "log4j.configuration=file:" };
         let mut variables = vec![
             format!("JAVA_HOME={}", self.java_home),
-            format!("KAFKA_HEAP_OPTS=-Xmx{}m", (self.available_mib / 2).clamp(least, most)),
+            format!("KAFKA_HEAP_OPTS=-Xmx{}m", (self.available_mib / 2).clamp(heap_min_mib, heap_max_mib)),
             format!("LOG_DIR={}", Self::locate_logs(self.id)),
             format!("KAFKA_LOG4J_OPTS=-D{logging}{}/{}", self.folder, self.render_logging().0),
         ];
+
         let mut options = Vec::from_iter(self.exporter.clone());
         options.extend(self.kerberos_config.map(|path| format!("-Djava.security.krb5.conf={path}")));
         options.extend_from_slice(self.added_options);
@@ -235,7 +236,7 @@ impl ControllerLaunch<'_> {
             UnitLine::new("Restart", "always"),
             UnitLine::new("RestartSec", 2),
             UnitLine::new("TimeoutStopSec", 180),
-            UnitLine::new("SuccessExitStatus", 143),
+            UnitLine::new("SuccessExitStatus", JAVA_EXIT_ON_SIGTERM),
             UnitLine::new("LimitNOFILE", 100_000),
         ]);
         service.extend(list_sandbox_lines(&[data_dir]));

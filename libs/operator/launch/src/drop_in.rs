@@ -3,7 +3,8 @@
 use crate::LaunchConcern::{Change, Doubt, Obstacle};
 use crate::unit::name_program;
 use crate::{
-    BrokerService, DROP_IN, JavaProcess, LaunchFinding, LaunchTarget, ProcessContext, UnitLine, file_name, is_plain,
+    BrokerService, DROP_IN, JAVA_EXIT_ON_SIGTERM, JavaProcess, LaunchFinding, LaunchTarget, ProcessContext, UnitLine,
+    file_name, is_plain,
 };
 
 const HOOKS: [&str; 6] = ["ExecCondition", "ExecStartPre", "ExecStartPost", "ExecReload", "ExecStop", "ExecStopPost"];
@@ -14,7 +15,7 @@ const HARMLESS_PROGRAMS: [&str; 12] =
 
 const ZOOKEEPER_WORDS: [&str; 4] = ["zookeeper", "zkcli", "zkserver", "2181"];
 
-/// A broker that is killed while it stops has to recover its logs.
+/// A shorter timeout for a stop is reported, because a broker that is killed while it stops has to recover its logs.
 const STOP_SECONDS_MIN: u64 = 30;
 
 /// What we make of a hook, that is, of one of the service's commands other than `ExecStart`.
@@ -140,7 +141,7 @@ fn derive_hooks(
                     format!("{hook} mentions ZooKeeper, so the broker may not start once that is gone"),
                     "take that out, and run `systemctl daemon-reload`; the broker need not be restarted",
                 )),
-                HookKind::EditsOldFile => Some(doubt_edit(&hook, target)),
+                HookKind::EditsOldFile => Some(report_file_edit(&hook, target)),
                 HookKind::Unknown => Some(Change.about(
                     format!("{hook} stays as it is, and was not tried with the new release"),
                     "make sure that it needs neither ZooKeeper nor the old release",
@@ -159,7 +160,8 @@ fn derive_hooks(
     lines
 }
 
-fn doubt_edit(subject: &str, target: &LaunchTarget<'_>) -> LaunchFinding {
+/// The finding for a command that seems to write the broker's old file at each start.
+fn report_file_edit(subject: &str, target: &LaunchTarget<'_>) -> LaunchFinding {
     Doubt.about(
         format!(
             "{subject} seems to write {} at each start, and the new file will keep today's values",
@@ -188,6 +190,7 @@ pub(crate) fn derive_privileges(process: &ProcessContext, supplied: &ProcessCont
 
 /// The lines that make Java the main process, which systemd stops with the signal for an orderly shutdown.
 fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<UnitLine> {
+    // Each key, the value that it needs, and other values that work too.
     let resets: [(_, _, &[&str]); 6] = [
         ("Type", "simple", &["exec", "idle"]),
         ("PIDFile", "", &[]),
@@ -205,8 +208,8 @@ fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<UnitLin
             lines.push(UnitLine::new(key, wanted));
         }
     }
-    if !unit.list("SuccessExitStatus").concat().contains("143") {
-        lines.push(UnitLine::new("SuccessExitStatus", 143));
+    if !unit.list("SuccessExitStatus").concat().contains(JAVA_EXIT_ON_SIGTERM) {
+        lines.push(UnitLine::new("SuccessExitStatus", JAVA_EXIT_ON_SIGTERM));
     }
 
     // The journal names its lines after the program in ExecStart.
@@ -243,7 +246,7 @@ fn inspect_service(service: &BrokerService, target: &LaunchTarget<'_>) -> Vec<La
             "if it does more, such as fetching a password or pinning CPUs, move that into the service. From then on start and stop the broker only with systemctl",
         ));
         if may_edit(&expand(unit.get("ExecStart").unwrap_or_default(), service), target.old_config) {
-            findings.push(doubt_edit(&program, target));
+            findings.push(report_file_edit(&program, target));
         }
     }
     if unit.get("ExecStart").is_some_and(|command| mentions(&command.replace("2>&1", ""), &["|", ";", "&&", "2>"])) {

@@ -63,6 +63,7 @@ fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Ve
         }
     };
 
+    // The wanted options that the service does not supply.
     let mut added = wanted.clone();
     for option in given.split_whitespace() {
         if let Some(at) = added.iter().position(|candidate| *candidate == option) {
@@ -87,12 +88,16 @@ fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Ve
 /// The lines that set a variable to `wanted` as long as the service still supplies the value `given`. If the operator
 /// changes the service later, that value wins, except for what the new release is known not to start with.
 fn render_default(name: VariableName<'_>, given: &str, wanted: &str, target: &LaunchTarget<'_>) -> Vec<ShellCommand> {
+    if name.as_str() == OTHER {
+        return render_other_options(name, given, wanted);
+    }
+
     let export = shell_command!("export {}={}", name, ExactText(wanted));
     let mut lines = match given {
-        _ if name.as_str() == OTHER => return render_other_options(name, given, wanted),
         "" => vec![shell_command!("[ -n \"${}\" ] || {}", name, export)],
         _ => vec![shell_command!("[ \"${}\" != {} ] || {}", name, ExactText(given), export)],
     };
+
     if name.as_str() == "JAVA_HOME" && target.java.version >= 17 && !given.is_empty() {
         lines.push(shell_command!("# A Java before 17 is too old for the new release."));
         lines.push(shell_command!(

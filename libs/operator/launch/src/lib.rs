@@ -52,7 +52,10 @@ pub const ENVIRONMENT_FILE: &str = "kafka-env.sh";
 /// The name of the script there that starts it without systemd.
 pub const LAUNCHER: &str = "start.sh";
 
-/// Any text as one word for a POSIX shell.
+/// Java's exit status after an orderly shutdown on SIGTERM: 128 plus the number of that signal.
+const JAVA_EXIT_ON_SIGTERM: &str = "143";
+
+/// Quotes any text as one word for a POSIX shell.
 fn quote(text: &str) -> String {
     if is_plain(text) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

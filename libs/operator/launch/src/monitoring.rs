@@ -7,7 +7,7 @@ use crate::{JavaProcess, MetricsExporter, file_name, redact_option};
 const JMX_PREFIX: &str = "-Dcom.sun.management.jmxremote";
 const RMI_HOST: &str = "-Djava.rmi.server.hostname=";
 
-/// The endings of the options for JMX whose values are no secrets.
+/// The endings of the options for JMX whose values are not secrets.
 const PLAIN_JMX_OPTIONS: [&str; 3] = [".password.file", ".access.file", ".ssl.config.file"];
 
 /// One way in which a broker offers its metrics.
@@ -17,7 +17,8 @@ pub enum MetricsAccess {
     Exporter,
     /// A port for JMX.
     JmxPort {
-        /// The options for Java that open the controller's port with the same protection. `{host}` stands for its machine.
+        /// The options for Java that open the controller's port with the same protection. `{host}` stands for its
+        /// machine.
         options: Vec<String>,
     },
     /// Jolokia, as an agent.
@@ -46,11 +47,14 @@ fn derive_jmx_options(process: &JavaProcess, port: u16) -> Vec<String> {
             options.push(redact_option(option));
         }
     }
-    // A client connects a second time, to this name. Without it Debian's Java answers with 127.0.1.1.
+
+    // A JMX client opens a second connection, to the host that this option names. Without the option Debian's Java
+    // names 127.0.1.1.
     if let Some(name) = process.find_option(RMI_HOST) {
         let name = if is_loopback_name(name) { "127.0.0.1" } else { "{host}" };
         options.push(format!("{RMI_HOST}{name}"));
     }
+
     // If the broker does not set these, Java requires a login and TLS. They are spelled out for the controller, because
     // Kafka's script would turn both off.
     for name in ["authenticate", "ssl"] {

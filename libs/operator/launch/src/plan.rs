@@ -84,6 +84,7 @@ impl LaunchPlan {
     }
 }
 
+/// If this line of a drop-in repeats one of the service's hooks, returns its key and its command.
 fn split_repeated_command(line: &str) -> Option<(&str, &str)> {
     line.split_once('=').filter(|(key, value)| key.starts_with("Exec") && *key != "ExecStart" && !value.is_empty())
 }

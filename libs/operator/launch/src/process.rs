@@ -49,17 +49,15 @@ impl ProcessContext {
         self.environment.get(name).map_or("", String::as_str)
     }
 
-    /// A text with the value of each of its variables in place of `$NAME` and `${NAME}`. Other names stay.
+    /// Replaces `$NAME` and `${NAME}` in `text` with the value of that variable. Unknown names stay as they are.
     pub fn expand(&self, text: &str) -> String {
+        let ends_name = |character: char| !character.is_ascii_alphanumeric() && character != '_';
         let mut parts = text.split('$');
         let mut expanded = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let (name, rest) = match part.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
                 Some(braced) => braced,
-                None => part.split_at(
-                    part.find(|character: char| !character.is_ascii_alphanumeric() && character != '_')
-                        .unwrap_or(part.len()),
-                ),
+                None => part.split_at(part.find(ends_name).unwrap_or(part.len())),
             };
             match self.environment.get(name) {
                 Some(value) => expanded += &format!("{value}{rest}"),
@@ -151,7 +149,9 @@ impl JavaProcess {
     pub fn starts_beside_stray_replicas(&self) -> bool {
         let version = self.find_server_jar().and_then(|jar| file_name(&jar.path).split('-').nth(1));
         let mut numbers = version.unwrap_or_default().split('.').map(|number| number.parse::<u8>().ok());
-        matches!((numbers.next().flatten(), numbers.next().flatten()), (Some(3 | 7), Some(6..)))
+        let major = numbers.next().flatten();
+        let minor = numbers.next().flatten();
+        matches!(major, Some(3 | 7)) && matches!(minor, Some(6..))
     }
 
     /// The symbolic link through which the process reaches its release, such as `/opt/kafka`.

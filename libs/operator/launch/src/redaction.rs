@@ -34,13 +34,17 @@ pub fn redact_output(output: &str, process: &JavaProcess) -> String {
             .iter()
             .any(|prefix| line.starts_with(prefix))
     };
-    let text =
+    let mut text =
         Vec::from_iter(output.lines().map(str::trim).filter(|line| !line.is_empty() && !is_noise(line))).join("\n");
+
     let suggests_secret = |name: &str| {
         ["PASS", "SECRET", "TOKEN", "KEY", "JAAS", "CRED"].iter().any(|word| name.to_uppercase().contains(word))
     };
     let variables =
         process.context.environment.iter().filter(|(name, _)| suggests_secret(name)).map(|(_, value)| value.as_str());
     let secrets = process.options().into_iter().filter_map(find_secret).chain(variables);
-    secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN).fold(text, |text, secret| text.replace(secret, HIDDEN))
+    for secret in secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN) {
+        text = text.replace(secret, HIDDEN);
+    }
+    text
 }

@@ -31,6 +31,7 @@ const TRANSIENT_PREFIXES: &str = "SSH_ SUDO_ XDG_ DBUS_ SYSTEMD_ SUPERVISOR_ MEM
 const TRANSIENT_NAMES: &str = "_ PWD OLDPWD SHLVL SHELL HOME USER USERNAME LOGNAME MAIL LS_COLORS DISPLAY STY WINDOW PS1 \
     INVOCATION_ID JOURNAL_STREAM NOTIFY_SOCKET PIDFILE MAINPID CREDENTIALS_DIRECTORY RUNTIME_DIRECTORY";
 
+/// Whether a variable of the old process is passed on to the new one.
 fn is_carried(name: &str) -> bool {
     VariableName::parse(name).is_some()
         && !TRANSIENT_NAMES.split(' ').any(|transient| transient == name)
@@ -61,31 +62,54 @@ fn choose_variable(option: &str) -> &'static str {
     OTHER
 }
 
-/// Assigns each option on the command line to a variable. Each entry has the variable's name, the option, and whether
-/// the service supplied that option.
-fn assign_options<'a>(process: &'a JavaProcess, supplied: &ProcessContext) -> Vec<(&'static str, &'a str, bool)> {
-    // Options are matched with the service's variables first, and then with the process's own KAFKA_OPTS.
-    let mut options: Vec<_> = process.options().into_iter().map(|option| (option, None)).collect();
-    let of_service = OPTION_VARIABLES.into_iter().rev().map(|name| (name, supplied, true));
-    for (name, context, is_supplied) in of_service.chain([(OTHER, &process.context, false)]) {
-        for word in context.variable(name).split_whitespace() {
-            let is_assigned = !is_supplied && options.contains(&(word, Some((name, true))));
-            if !is_assigned && let Some((_, owner)) = options.iter_mut().rfind(|option| **option == (word, None)) {
-                *owner = Some((name, is_supplied));
-            }
+/// How an option has reached the command line.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct OptionOrigin {
+    variable: &'static str,
+    /// Whether the service has supplied the option in that variable.
+    is_supplied: bool,
+}
+
+/// Gives `origin` to the last occurrence of `word` that has none yet.
+fn assign_last(options: &mut [(&str, Option<OptionOrigin>)], word: &str, origin: OptionOrigin) {
+    if let Some((_, assigned)) = options.iter_mut().rfind(|(option, assigned)| *option == word && assigned.is_none()) {
+        *assigned = Some(origin);
+    }
+}
+
+/// Assigns each option on the command line to a variable.
+fn assign_options<'a>(process: &'a JavaProcess, supplied: &ProcessContext) -> Vec<(&'a str, OptionOrigin)> {
+    let mut options: Vec<(&'a str, Option<OptionOrigin>)> =
+        process.options().into_iter().map(|option| (option, None)).collect();
+
+    // Match the options with the service's variables first.
+    for variable in OPTION_VARIABLES.into_iter().rev() {
+        for word in supplied.variable(variable).split_whitespace() {
+            assign_last(&mut options, word, OptionOrigin { variable, is_supplied: true });
         }
     }
-    // The script makes these from LOG_DIR and JMX_PORT.
+
+    // Then match them with the process's own KAFKA_OPTS, except for what the service has put there.
+    let from_service = OptionOrigin { variable: OTHER, is_supplied: true };
+    for word in process.context.variable(OTHER).split_whitespace() {
+        if !options.contains(&(word, Some(from_service))) {
+            assign_last(&mut options, word, OptionOrigin { variable: OTHER, is_supplied: false });
+        }
+    }
+
+    // Any other option gets the variable that is usual for its kind, unless the script itself makes it from LOG_DIR or
+    // JMX_PORT.
     let ports = ["port", "rmi.port"].map(|name| format!("{JMX_OPTION}.{name}={}", find_jmx_port(process)));
-    options.retain(|(word, owner)| {
-        owner.is_some() || !word.starts_with(LOG_DIR_OPTION) && !ports.iter().any(|port| port == word)
-    });
-    // Any other option gets the variable that is usual for its kind.
-    let complete = |(word, owner): (_, Option<_>)| {
-        let (name, is_supplied) = owner.unwrap_or_else(|| (choose_variable(word), false));
-        (name, word, is_supplied)
-    };
-    options.into_iter().map(complete).collect()
+    let mut assigned = Vec::new();
+    for (word, origin) in options {
+        let is_made_by_script = word.starts_with(LOG_DIR_OPTION) || ports.iter().any(|port| port.as_str() == word);
+        if let Some(origin) = origin {
+            assigned.push((word, origin));
+        } else if !is_made_by_script {
+            assigned.push((word, OptionOrigin { variable: choose_variable(word), is_supplied: false }));
+        }
+    }
+    assigned
 }
 
 /// `JMX_PORT`, if that has reached the command line.
@@ -138,23 +162,31 @@ pub(crate) fn derive_variables(
     let assigned = assign_options(process, supplied);
     let has_gc_file = process.find_option("-Xloggc:").is_some();
     for name in OPTION_VARIABLES {
-        let old = assigned.iter().filter(|(owner, word, _)| *owner == name && !target.drops(word));
-        let pinned = old
-            .clone()
-            .map(|&(_, word, is_supplied)| if is_supplied { word.to_owned() } else { process.pin_to_release(word) });
-        let mut new: Vec<_> =
-            pinned.filter_map(|option| translate_option(&option, target.java.version, has_gc_file)).collect();
-        if name == OTHER {
-            new.extend_from_slice(target.added_options);
+        let mut old_options: Vec<&str> = Vec::new();
+        let mut new_options: Vec<String> = Vec::new();
+        for &(word, origin) in &assigned {
+            if origin.variable != name || target.drops(word) {
+                continue;
+            }
+            old_options.push(word);
+            let pinned = if origin.is_supplied { word.to_owned() } else { process.pin_to_release(word) };
+            new_options.extend(translate_option(&pinned, target.java.version, has_gc_file));
         }
-        let old_words: Vec<_> = old.map(|&(_, word, _)| word).collect();
+        if name == OTHER {
+            new_options.extend_from_slice(target.added_options);
+        }
+
         let given = supplied.variable(name);
-        let value = match new.join(" ") {
-            _ if given.is_empty() && is_default(name, &old_words, process) => String::new(),
-            _ if !given.is_empty() && given.split_whitespace().eq(&new) => given.to_owned(),
+        let joined = new_options.join(" ");
+        let value = if given.is_empty() && is_default(name, &old_options, process) {
+            String::new()
+        } else if !given.is_empty() && given.split_whitespace().eq(&new_options) {
+            given.to_owned()
+        } else if joined.is_empty() && name != OTHER {
             // A space keeps the script from adding its default, such as a second collector or a heap of 1 GiB.
-            options if options.is_empty() && name != OTHER => " ".to_owned(),
-            value => value,
+            " ".to_owned()
+        } else {
+            joined
         };
         set(name, &value);
     }
@@ -183,6 +215,6 @@ pub(crate) fn list_overruled<'a>(process: &JavaProcess, supplied: &'a ProcessCon
         true => value.split_whitespace().any(|option| !options.contains(&option)),
         false => !["PATH", "LANG", "JAVA_HOME"].contains(&name) && !process.context.variable(name).contains(value),
     };
-    let set = supplied.environment.iter().filter(|(name, value)| is_carried(name) && is_overruled(name, value));
-    set.map(|(name, _)| name.as_str()).collect()
+    let overruled = supplied.environment.iter().filter(|(name, value)| is_carried(name) && is_overruled(name, value));
+    overruled.map(|(name, _)| name.as_str()).collect()
 }

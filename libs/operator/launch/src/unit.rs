@@ -120,17 +120,26 @@ impl ServiceUnit {
 pub(crate) fn name_program(command: &str) -> String {
     let command = command.trim_start_matches(['-', '+', '!', ':', '@']);
     let words = shlex::split(command).unwrap_or_else(|| command.split_whitespace().map(str::to_owned).collect());
-    let is_passed_over = |word: &str| {
+
+    let precedes_program = |word: &str| {
         let is_assignment = word.split_once('=').is_some_and(|(name, _)| VariableName::parse(name).is_some());
         is_assignment || word.starts_with('-') || NOT_PROGRAMS.contains(&file_name(word))
     };
-    // A quoted value may have spaces, and whatever follows them may be a secret.
-    let split = |word: &String| shlex::split(word).unwrap_or_else(|| vec![word.clone()]);
-    let words = Vec::from_iter(words.iter().flat_map(|word| match is_passed_over(word) && !command.contains(" -c ") {
-        true => vec![word.clone()],
-        false => split(word),
-    }));
-    let program = words.iter().find(|word| !is_passed_over(word)).map_or("", String::as_str);
+
+    // Split each word again, because it may be a whole script, as after `sh -c`. In a command without `-c` an
+    // assignment or a flag stays whole, because its quoted value may have spaces, and what follows them may be a
+    // secret.
+    let has_script = command.contains(" -c ");
+    let mut inner_words: Vec<String> = Vec::new();
+    for word in words {
+        if precedes_program(&word) && !has_script {
+            inner_words.push(word);
+        } else {
+            inner_words.extend(shlex::split(&word).unwrap_or_else(|| vec![word.clone()]));
+        }
+    }
+
+    let program = inner_words.iter().find(|word| !precedes_program(word)).map_or("", String::as_str);
     program.split(['=', ';', ' ']).next().unwrap_or(program).to_owned()
 }
 

@@ -95,20 +95,20 @@ pub fn dump_log(path: &Path, show_secrets: bool, is_held: bool, out: &mut impl W
 
 fn refuse_faults(path: &Path, counts: &DumpCounts, damage: &[FileDamage]) -> Result<(), Failure> {
     let DumpCounts { batches, records, unreadable, unknown } = counts;
-    let damaged = !damage.is_empty() || *unreadable > 0;
-    if !damaged && unknown.is_empty() {
+    let is_damaged = !damage.is_empty() || *unreadable > 0;
+    if !is_damaged && unknown.is_empty() {
         return Ok(());
     }
-    if *batches == 0 && damaged && !could_be_log_path(path) {
+    if *batches == 0 && is_damaged && !could_be_log_path(path) {
         let reasons = damage.iter().map(ToString::to_string);
         return Err(Failure::failed(format!("{} is not a metadata log", path.display()))
             .whys(reasons)
             .next("name a data directory, its __cluster_metadata-0, or a .log or .checkpoint file of it"));
     }
 
-    let what = if damaged { "is damaged" } else { "has records of a newer Kafka" };
+    let what = if is_damaged { "is damaged" } else { "has records of a newer Kafka" };
     let what = format!("{} {what}", path.display());
-    let mut failure = if damaged { Failure::damaged(what) } else { Failure::failed(what) };
+    let mut failure = if is_damaged { Failure::damaged(what) } else { Failure::failed(what) };
     for found in damage {
         failure = failure.why(found.to_string());
         if is_torn_end(found) {
@@ -118,7 +118,7 @@ fn refuse_faults(path: &Path, counts: &DumpCounts, damage: &[FileDamage]) -> Res
     if *unreadable > 0 {
         failure = failure.why(format!("{unreadable} records can't be read: see their lines in the output"));
     }
-    if damaged {
+    if is_damaged {
         failure = failure.next("restore the data directory from a backup, unless only its end is torn");
     }
     for (which, count) in unknown {
@@ -210,12 +210,12 @@ fn damage_line(damage: &FileDamage) -> Value {
 
 /// The fields of a record as JSON.
 pub fn record_fields(fields: RecordFields, show_secrets: bool) -> Value {
-    let values = fields.into_iter().map(|(name, field)| (name.to_owned(), value(field, show_secrets)));
+    let values = fields.into_iter().map(|(name, field)| (name.to_owned(), field_to_json(field, show_secrets)));
     values.collect::<Map<_, _>>().into()
 }
 
 /// A field as JSON: bytes in base64, ids in Kafka's text form.
-fn value(field: FieldValue, show_secrets: bool) -> Value {
+fn field_to_json(field: FieldValue, show_secrets: bool) -> Value {
     match field {
         FieldValue::Bool(value) => value.into(),
         FieldValue::Int(value) => value.into(),
@@ -227,13 +227,15 @@ fn value(field: FieldValue, show_secrets: bool) -> Value {
         FieldValue::Text(value) => value.into(),
         FieldValue::Bytes(value) => STANDARD.encode(value).into(),
         FieldValue::Uuid(value) => value.to_string().into(),
-        FieldValue::List(values) => values.into_iter().map(|item| value(item, show_secrets)).collect::<Vec<_>>().into(),
+        FieldValue::List(values) => {
+            values.into_iter().map(|item| field_to_json(item, show_secrets)).collect::<Vec<_>>().into()
+        }
         FieldValue::Struct(values) => record_fields(values, show_secrets),
         FieldValue::Null => Value::Null,
         FieldValue::Secret(secret) => match *secret {
             // That there is no value is not a secret.
             FieldValue::Null => Value::Null,
-            secret if show_secrets => value(secret, true),
+            secret if show_secrets => field_to_json(secret, true),
             _ => REDACTED.into(),
         },
     }
@@ -291,10 +293,13 @@ mod tests {
 
     #[test]
     fn odd_numbers_have_names() {
-        assert_eq!(value(FieldValue::Double(0.5), false), json!(0.5));
-        assert_eq!(value(FieldValue::Double(f64::NAN), false), json!("NaN"));
-        assert_eq!(value(FieldValue::Double(f64::NEG_INFINITY), false), json!("-inf"));
-        assert_eq!(value(FieldValue::List(vec![FieldValue::Null, FieldValue::Bool(true)]), false), json!([null, true]));
+        assert_eq!(field_to_json(FieldValue::Double(0.5), false), json!(0.5));
+        assert_eq!(field_to_json(FieldValue::Double(f64::NAN), false), json!("NaN"));
+        assert_eq!(field_to_json(FieldValue::Double(f64::NEG_INFINITY), false), json!("-inf"));
+        assert_eq!(
+            field_to_json(FieldValue::List(vec![FieldValue::Null, FieldValue::Bool(true)]), false),
+            json!([null, true])
+        );
     }
 
     #[test]

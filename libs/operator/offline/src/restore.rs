@@ -27,11 +27,15 @@ pub struct RestoreRequest {
 pub async fn plan_restoration(request: &RestoreRequest, zookeeper: &ZooKeeperTarget) -> Result<RestorePlan, Failure> {
     let backed_up = backup::open(&request.backup_file)?;
     let present = backup::read_without_access_lists(zookeeper).await?;
-    let blocked = blockers(&backed_up, &present, request.despite_brokers);
+    let blocked = list_blockers(&backed_up, &present, request.despite_brokers);
     if !blocked.is_empty() {
-        let failure = Failure::blocked("nothing was restored");
-        return Err(blocked.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)));
+        let mut failure = Failure::blocked("nothing was restored");
+        for (reason, next_step) in blocked {
+            failure = failure.why(reason).next(next_step);
+        }
+        return Err(failure);
     }
+
     let paths: Vec<_> = request.paths.iter().map(|path| format!("/{}", path.trim_matches('/'))).collect();
     if let Some(unknown) = paths.iter().find(|path| *path != "/" && !backed_up.znodes.contains_key(*path)) {
         return Err(Failure::failed(format!("{} has no {unknown}", request.backup_file.display()))
@@ -58,7 +62,7 @@ pub async fn restore(plan: RestorePlan, zookeeper: &ZooKeeperTarget) -> Result<(
 }
 
 /// The reasons against writing, each with what to do about it.
-fn blockers(backed_up: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(String, &'static str)> {
+fn list_blockers(backed_up: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(String, &'static str)> {
     let mut reasons = Vec::new();
     if backed_up.origin.without_secrets {
         let reason =
@@ -117,10 +121,10 @@ mod tests {
                 .collect(),
             ..kept.clone()
         };
-        assert_eq!(blockers(&kept, &stopped, false), []);
-        assert_eq!(blockers(&kept, &kept, true), []);
-        assert!(blockers(&kept, &kept, false)[0].0.contains("are alive"));
-        let told = |backup: ZkBackup| blockers(&kept, &backup, true).remove(0).0;
+        assert_eq!(list_blockers(&kept, &stopped, false), []);
+        assert_eq!(list_blockers(&kept, &kept, true), []);
+        assert!(list_blockers(&kept, &kept, false)[0].0.contains("are alive"));
+        let told = |backup: ZkBackup| list_blockers(&kept, &backup, true).remove(0).0;
         let mut governed = kept.clone();
         governed.znodes.get_mut(path::CONTROLLER).unwrap().data =
             r#"{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}"#.into();
@@ -128,6 +132,6 @@ mod tests {
         let mut other = kept.clone();
         other.znodes.get_mut(path::CLUSTER_ID).unwrap().data = r#"{"version":"1","id":"x"}"#.into();
         assert!(told(other).contains("another cluster"));
-        assert!(blockers(&kept.clone().without_secrets(), &stopped, false)[0].0.contains("no secrets"));
+        assert!(list_blockers(&kept.clone().without_secrets(), &stopped, false)[0].0.contains("no secrets"));
     }
 }

@@ -1,10 +1,11 @@
-//! A count and a digest for each family of metadata, so that a reader of the report can compare two states.
+//! A count and a digest for each family of metadata (topics, partitions, configs and so on), so that a reader of the
+//! report can compare the metadata before and after a migration.
 //!
 //! A digest covers what operators create: names, assignments, configs, quotas, access. It leaves out what brokers
 //! change by themselves, such as leaders, in-sync replicas and epochs, and passwords, because a short digest could give
 //! them away.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_config::is_password_key;
 use metadata_core::id::AclId;
@@ -14,13 +15,13 @@ use metadata_core::record::{AccessControlEntryRecord, ConfigRecord, MetadataReco
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// How many bytes of a digest are shown.
-const SHOWN: usize = 8;
+/// A digest is shortened to this many bytes of its SHA-256 hash.
+const DIGEST_BYTES: usize = 8;
 
-/// A family of metadata at two times.
+/// The count and the digest of one family of metadata, before and after a migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FamilyDigest {
-    /// The family's name.
+    /// The family's name, such as `topics`.
     pub family: String,
     /// How many records it had before.
     pub count_before: u64,
@@ -33,28 +34,52 @@ pub struct FamilyDigest {
 }
 
 impl FamilyDigest {
-    /// Every family that either side has.
+    /// Returns an entry for each family that has records in either image.
     pub fn of(before: &MetadataImage, after: &MetadataImage) -> Vec<Self> {
-        let mut before = digests(before);
-        let mut after = digests(after);
-        let names: Vec<_> =
-            before.keys().chain(after.keys()).copied().collect::<std::collections::BTreeSet<_>>().into_iter().collect();
-        let family = |name: &str| {
-            let (count_before, digest_before) = before.remove(name).unwrap_or_default();
-            let (count_after, digest_after) = after.remove(name).unwrap_or_default();
-            Self { family: name.to_owned(), count_before, count_after, digest_before, digest_after }
-        };
-        names.into_iter().map(family).collect()
+        let mut summaries_before = summarize_families(before);
+        let mut summaries_after = summarize_families(after);
+        let families: BTreeSet<&'static str> = summaries_before.keys().chain(summaries_after.keys()).copied().collect();
+
+        let mut digests = Vec::new();
+        for family in families {
+            let before = summaries_before.remove(family).unwrap_or_default();
+            let after = summaries_after.remove(family).unwrap_or_default();
+            digests.push(Self {
+                family: family.to_owned(),
+                count_before: before.count,
+                count_after: after.count,
+                digest_before: before.digest,
+                digest_after: after.digest,
+            });
+        }
+        digests
     }
 
-    /// Whether both sides are the same.
+    /// Whether the family is unchanged.
     pub fn same(&self) -> bool {
         (self.count_before, &self.digest_before) == (self.count_after, &self.digest_after)
     }
 }
 
-/// The name of a record's family, and the record without what changes by itself; `None` for records that no operator
-/// creates.
+/// The count and the digest of one family's records in one image.
+#[derive(Default)]
+struct FamilySummary {
+    count: u64,
+    digest: String,
+}
+
+impl FamilySummary {
+    fn of(mut record_hashes: Vec<[u8; 32]>) -> Self {
+        // Sort, so that the order of the records does not matter.
+        record_hashes.sort_unstable();
+        let combined = record_hashes.iter().fold(Sha256::new(), |hasher, hash| hasher.chain_update(hash)).finalize();
+        let digest = combined.iter().take(DIGEST_BYTES).map(|byte| format!("{byte:02x}")).collect();
+        Self { count: record_hashes.len() as u64, digest }
+    }
+}
+
+/// Returns the name of a record's family, and the record without the fields that a digest leaves out. Returns `None`
+/// for records that no operator creates.
 fn strip_volatile_fields(record: MetadataRecord) -> Option<(&'static str, MetadataRecord)> {
     let name = match MetadataFamily::of(&record)? {
         MetadataFamily::Features | MetadataFamily::Registrations | MetadataFamily::ProducerIds => return None,
@@ -81,8 +106,8 @@ fn strip_volatile_fields(record: MetadataRecord) -> Option<(&'static str, Metada
     Some((name, record))
 }
 
-fn digests(image: &MetadataImage) -> BTreeMap<&'static str, (u64, String)> {
-    let mut families: BTreeMap<&'static str, Vec<[u8; 32]>> = BTreeMap::new();
+fn summarize_families(image: &MetadataImage) -> BTreeMap<&'static str, FamilySummary> {
+    let mut hashes_by_family: BTreeMap<&'static str, Vec<[u8; 32]>> = BTreeMap::new();
     // Every image can be written at the highest metadata version.
     for VersionedRecord { record, version } in image.to_records_at(MetadataVersion::HIGHEST).into_iter().flatten() {
         let Some((family, record)) = strip_volatile_fields(record) else { continue };
@@ -90,16 +115,9 @@ fn digests(image: &MetadataImage) -> BTreeMap<&'static str, (u64, String)> {
         if let Err(error) = (VersionedRecord { record, version }).encode(&mut bytes) {
             tracing::warn!(%error, family, "a record is left out of the digest");
         }
-        families.entry(family).or_default().push(Sha256::digest(&bytes).into());
+        hashes_by_family.entry(family).or_default().push(Sha256::digest(&bytes).into());
     }
-    let sum = |mut hashes: Vec<[u8; 32]>| {
-        // Sort, so that the order of the records does not matter.
-        hashes.sort_unstable();
-        let whole = hashes.iter().fold(Sha256::new(), |whole, one| whole.chain_update(one)).finalize();
-        let shown: String = whole.iter().take(SHOWN).map(|byte| format!("{byte:02x}")).collect();
-        (hashes.len() as u64, shown)
-    };
-    families.into_iter().map(|(family, hashes)| (family, sum(hashes))).collect()
+    hashes_by_family.into_iter().map(|(family, hashes)| (family, FamilySummary::of(hashes))).collect()
 }
 
 #[cfg(test)]

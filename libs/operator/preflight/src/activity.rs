@@ -30,7 +30,7 @@ pub struct StoppedCluster {
 pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster, Failure> {
     let summary = inspect_cluster(connector).await?;
     let nodes = read_activity_znodes(connector).await?;
-    let (mut reasons, notes) = assess(&summary.alive, &nodes);
+    let (mut reasons, notes) = judge_activity(&summary.alive, &nodes);
     let mut facts = ClusterFacts::default();
     facts.zookeeper.ownerless.clone_from(&summary.ownerless);
     reasons.extend(
@@ -38,11 +38,12 @@ pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster
             .iter()
             .map(|finding| format!("{} {}", finding.subject, finding.sentence())),
     );
+
     let time = TimestampMs(nodes.epoch.map_or(0, |epoch| epoch.stat.mtime_ms));
     Ok(StoppedCluster { summary, time, reasons, notes })
 }
 
-fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
+fn decode_traces(nodes: &ActivityZnodes) -> MigrationTraces {
     let role = nodes.controller.as_ref().map(|node| {
         let controller = ControllerZnode::decode(&node.data);
         let id = match &controller {
@@ -55,6 +56,7 @@ fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
             _ => ControllerRoleHolder::Broker(id),
         }
     });
+
     let marker = nodes.marker.as_ref().filter(|node| !node.data.is_empty());
     let marker = match marker.map(|node| MigrationMarker::decode(Some(&node.data))) {
         None => MarkerState::None,
@@ -71,17 +73,17 @@ fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
 ///
 /// # Errors
 /// ZooKeeper is out of reach, or refuses a read.
-pub(crate) async fn check_no_migration(connector: &dyn ZkConnector) -> Result<MigrationTraces, Failure> {
-    read_activity_znodes(connector).await.map(|nodes| read_traces(&nodes))
+pub(crate) async fn read_migration_traces(connector: &dyn ZkConnector) -> Result<MigrationTraces, Failure> {
+    read_activity_znodes(connector).await.map(|nodes| decode_traces(&nodes))
 }
 
 async fn read_activity_znodes(connector: &dyn ZkConnector) -> Result<ActivityZnodes, Failure> {
     let session = connector.connect().await?;
-    let read = read(session.as_ref()).await;
+    let result = read_in_one_request(session.as_ref()).await;
     if let Err(error) = session.close().await {
         tracing::debug!("can't close the ZooKeeper session: {error}");
     }
-    read.map_err(|error: ZkError| Failure::from(error).while_doing("can't read ZooKeeper"))
+    result.map_err(|error: ZkError| Failure::from(error).while_doing("can't read ZooKeeper"))
 }
 
 /// The znodes that show whether a cluster or a migration is active.
@@ -92,7 +94,7 @@ struct ActivityZnodes {
     epoch: Option<NodeData>,
 }
 
-async fn read(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
+async fn read_in_one_request(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
     let paths = [path::CONTROLLER, path::MIGRATION, path::CONTROLLER_EPOCH];
     let outcomes = session.multi_read(paths.iter().map(|path| ZkRead::Data((*path).to_owned())).collect()).await?;
     let mut found = Vec::new();
@@ -103,18 +105,19 @@ async fn read(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
             ReadOutcome::Failed(_) | ReadOutcome::Children(_) => found.push(None),
         }
     }
+
     let mut found = found.into_iter();
     let mut next = || found.next().flatten();
     Ok(ActivityZnodes { controller: next(), marker: next(), epoch: next() })
 }
 
 /// Returns the reasons against an export, and the notes for the operator.
-fn assess(alive: &[String], nodes: &ActivityZnodes) -> (Vec<String>, Vec<String>) {
+fn judge_activity(alive: &[String], nodes: &ActivityZnodes) -> (Vec<String>, Vec<String>) {
     let mut reasons: Vec<String> =
         alive.iter().map(|id| format!("broker {id} is alive in {}: stop it", path::BROKER_IDS)).collect();
     let mut notes = Vec::new();
-    let MigrationTraces { role, marker } = read_traces(nodes);
-    reasons.extend(role.as_ref().map(controller_reason));
+    let MigrationTraces { role, marker } = decode_traces(nodes);
+    reasons.extend(role.as_ref().map(describe_role_holder));
     match marker {
         MarkerState::None => {}
         MarkerState::Unreadable(reason) => reasons.push(format!(
@@ -136,7 +139,8 @@ fn assess(alive: &[String], nodes: &ActivityZnodes) -> (Vec<String>, Vec<String>
     (reasons, notes)
 }
 
-fn controller_reason(role: &ControllerRoleHolder) -> String {
+/// Explains who has the controller role, and what the operator must do about that before an export.
+fn describe_role_holder(role: &ControllerRoleHolder) -> String {
     let place = path::CONTROLLER;
     match role {
         ControllerRoleHolder::KRaft(id) => format!(
@@ -239,13 +243,13 @@ mod tests {
             Some(NodeData { data: data.to_owned().into(), stat })
         };
         let nodes = ActivityZnodes { marker: node("", 0), epoch: node("7", 0), ..ActivityZnodes::default() };
-        assert_eq!(assess(&[], &nodes), (Vec::new(), Vec::new()));
+        assert_eq!(judge_activity(&[], &nodes), (Vec::new(), Vec::new()));
         let nodes = ActivityZnodes {
             controller: node(r#"{"version":1,"brokerid":4}"#, 77),
             epoch: node("7", 0),
             ..ActivityZnodes::default()
         };
-        let (reasons, _) = assess(&["1".to_owned(), "odd".to_owned()], &nodes);
+        let (reasons, _) = judge_activity(&["1".to_owned(), "odd".to_owned()], &nodes);
         for (reason, part) in
             reasons.iter().zip(["broker 1 is alive", "broker odd is alive", "broker 4 is the controller"])
         {

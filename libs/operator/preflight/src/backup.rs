@@ -18,7 +18,9 @@ use crate::{ZooKeeperSource, ZooKeeperTarget};
 /// # Errors
 /// It can't be reached, or refuses a read.
 pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    store_zk::backup::read_backup(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
+    store_zk::backup::read_backup(zookeeper.connector.as_ref(), describe_origin(zookeeper))
+        .await
+        .map_err(zookeeper_read_failure)
 }
 
 /// Like [`read`], but without the znodes' access lists. That is faster, and enough if the backup is never restored.
@@ -26,7 +28,7 @@ pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
 /// # Errors
 /// As [`read`].
 pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    store_zk::backup::read_backup_without_lists(zookeeper.connector.as_ref(), origin(zookeeper))
+    store_zk::backup::read_backup_without_lists(zookeeper.connector.as_ref(), describe_origin(zookeeper))
         .await
         .map_err(zookeeper_read_failure)
 }
@@ -36,12 +38,12 @@ pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<Zk
 /// # Errors
 /// As [`read`].
 pub async fn read_until_stable(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
-    store_zk::backup::read_backup_at_rest(zookeeper.connector.as_ref(), origin(zookeeper))
+    store_zk::backup::read_backup_at_rest(zookeeper.connector.as_ref(), describe_origin(zookeeper))
         .await
         .map_err(zookeeper_read_failure)
 }
 
-fn origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {
+fn describe_origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {
     BackupOrigin::live(format!("read from {}", zookeeper.connector.describe()))
 }
 

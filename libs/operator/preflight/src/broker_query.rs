@@ -29,8 +29,8 @@ pub(crate) async fn ask_at_any_listener<T>(
 }
 
 pub(crate) async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
-    let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
-    timeout(ANSWERED_WITHIN, asking).await.map_err(late)?
+    let describe_timeout = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
+    timeout(ANSWERED_WITHIN, asking).await.map_err(describe_timeout)?
 }
 
 /// The endpoints to try: the listener that the controllers will use. If none is chosen yet, all reachable listeners,
@@ -40,11 +40,12 @@ fn list_endpoints(facts: &ClusterFacts, id: NodeId) -> Vec<ListenerEndpoint> {
     if let Some(chosen) = facts.controllers.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name)) {
         return resolve_endpoint(chosen).into_iter().collect();
     }
-    let between_brokers = facts.brokers.settings.get(&id).map(|settings| settings.inter_broker_listener());
+
+    let inter_broker = facts.brokers.settings.get(&id).map(|settings| settings.inter_broker_listener());
     let mut listeners = Vec::from_iter(&broker.endpoints);
     listeners.retain(|(_, endpoint)| {
         !facts.brokers.unreachable.iter().any(|(_, address, _)| *address == endpoint.to_string())
     });
-    listeners.sort_by_key(|(name, _)| Some(*name) != between_brokers.as_ref());
+    listeners.sort_by_key(|(name, _)| Some(*name) != inter_broker.as_ref());
     listeners.into_iter().filter_map(|(_, endpoint)| resolve_endpoint(endpoint).ok()).collect()
 }

@@ -24,7 +24,7 @@ use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, backup, gather, 
 /// The ids that the controllers are expected to have until a file names them.
 const USUAL_CONTROLLER_IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
 
-/// What to check.
+/// Says which cluster to check, and how to reach it.
 #[derive(Debug, Clone, Default)]
 pub struct CheckRequest {
     /// The cluster's ZooKeeper. Its `config_file`, if there is one, also describes the controllers.
@@ -49,20 +49,25 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
     let (zookeeper, mut cluster) = request.gather().await?;
     let security = request.read_security()?;
     let is_live = request.backup_file.is_none();
+
     let open_transactions = FirstReading::take(&cluster.facts, &security).await;
     if is_live {
         cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
         cluster.facts.brokers.groups = read_groups(&cluster.facts, &security).await;
     }
+
     let mut changes = Vec::new();
     if let Some(setup) = &request.setup {
         add_machines(setup, &security, &mut cluster.facts).await?;
         changes = describe_changes(&setup.file, &cluster.facts.machines);
     }
+
+    // The second readings come last, so that whatever was only in flux has had time to settle.
     if is_live {
         confirm_differences(&zookeeper, request.setup.as_ref(), &mut cluster).await?;
     }
     cluster.facts.transactions = open_transactions.confirm(&security).await;
+
     let has_file = request.zookeeper.config_file.is_some();
     let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
     Ok(CheckResults { zookeeper, cluster, findings, changes, deferred })
@@ -90,6 +95,7 @@ async fn add_machines(
             }
         }
     }
+
     if let Some(image) = &facts.image {
         facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
     }

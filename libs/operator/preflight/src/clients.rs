@@ -20,6 +20,9 @@ const DESCRIBED_MAX: usize = 1000;
 const SOFTWARE_SHOWN_MAX: usize = 30;
 const GROUPS_SHOWN_MAX: usize = 10;
 
+/// How many hosts the row of a group names.
+const HOSTS_SHOWN_MAX: usize = 3;
+
 /// The groups that each running broker coordinates. A broker whose settings could not be read is not asked, because
 /// there is already a finding for it.
 pub(crate) async fn read_groups(
@@ -45,10 +48,12 @@ async fn ask_for_groups(
     let listed = list_groups(&mut broker).await?;
     let listed =
         listed.map_err(|code| ChannelError::transient(format!("it answers ListGroups with the error {code}")))?;
+
     let with_members = Vec::from_iter(
         listed.iter().filter(|group| group.has_members).take(DESCRIBED_MAX).map(|group| group.name.clone()),
     );
     let mut members = BTreeMap::from_iter(describe_groups(&mut broker, &with_members).await?);
+
     let mut groups = CoordinatedGroups::new();
     for group in listed {
         let described = members.remove(&group.name);
@@ -80,7 +85,8 @@ pub fn format_inventory(inventory: &ClientInventory) -> Vec<String> {
     for group in inventory.groups.iter().take(GROUPS_SHOWN_MAX) {
         let members = match group.members {
             Some(count) => {
-                format!("{} on {}", counted(count, "member"), abbreviate_list(&group.hosts, 3, group.hosts.len()))
+                let hosts = abbreviate_list(&group.hosts, HOSTS_SHOWN_MAX, group.hosts.len());
+                format!("{} on {hosts}", counted(count, "member"))
             }
             None => "its members were not described".to_owned(),
         };

@@ -28,6 +28,9 @@ const FIRST_PORT_BESIDE_BROKER: u16 = 19090;
 /// The first controller's id, unless a broker has one of the ids that follow from it.
 const FIRST_ID: u16 = 3000;
 
+/// If a broker has one of the controllers' ids, those are raised by this much.
+const ID_STEP: u16 = 1000;
+
 const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
 
 /// Where the cluster is, and where its controllers will be.
@@ -134,6 +137,7 @@ pub async fn write_setup(
     let machine =
         BrokerMachine::read(RemoteMachine::new(&request.reach, &host)?, identity, request.broker_config.as_deref())
             .await?;
+
     // If the controllers' machines have a saved setup, the operator's folder may have been lost, and is rebuilt from
     // that. But if the folder still has the quorum's keys and the broker is on ZooKeeper, the operator just wants a new
     // file.
@@ -189,15 +193,15 @@ pub async fn write_setup(
     let target = match &pods {
         Some(pods) => Some(pods.complete(&mut file, folder).await?),
         None => {
-            let (target, suits_own_user) = machine.find_release(&file.brokers.release).await;
-            if let Some(user) = machine.user().filter(|user| !suits_own_user && *user != "root") {
+            let release = machine.find_release(&file.brokers.release).await;
+            if let Some(user) = machine.user().filter(|user| !release.allows_separate_user && *user != "root") {
                 user.clone_into(&mut file.controllers.user);
                 draft.notes.push(format!(
                     "the new release belongs to the brokers' user or its group, so the controllers will run as {user} too. To give them \
                      a user of their own, have root own it on all machines, let every user read it, and change controllers.user"
                 ));
             }
-            target
+            release.target
         }
     };
     file.validate().map_err(|why| {
@@ -215,7 +219,7 @@ pub async fn write_setup(
     let earlier = folder.read_secret_lines()?;
     let mut preliminary = draft.clone();
     preliminary.add_own_users(&earlier, generate_digits)?;
-    let missing = save(&preliminary, &mut file, folder)?;
+    let missing = save_draft(&preliminary, &mut file, folder)?;
     let mut zookeeper = open_zookeeper(&file, &missing, folder)?;
 
     if zookeeper_on_broker_host.is_some() {
@@ -232,11 +236,8 @@ pub async fn write_setup(
     }
     draft.notes.extend(zookeeper.settings.notes.iter().map(ToString::to_string));
 
-    match read_dynamic_configs(&zookeeper)
-        .await?
-        .iter()
-        .find(|(key, value)| draft.is_truststore_replaced_by(key, value))
-    {
+    let dynamic_configs = read_dynamic_configs(&zookeeper).await?;
+    match dynamic_configs.iter().find(|(key, value)| draft.is_truststore_replaced_by(key, value)) {
         Some((key, _)) => draft.notes.push(format!(
             "the truststores in the broker's file were not copied, because a broker has the dynamic config {key}"
         )),
@@ -269,7 +270,7 @@ pub async fn write_setup(
     }
 
     avoid_brokers(&mut file.controllers, &facts, &host);
-    let missing = save(&draft, &mut file, folder)?;
+    let missing = save_draft(&draft, &mut file, folder)?;
     folder.create(&file.text())?;
 
     if asked < running {
@@ -309,7 +310,8 @@ async fn leave_out_closed_listeners(
 async fn choose_listen_host(file: &mut MigrationFile) -> Option<String> {
     let hosts = ControllerHost::list_all(file).ok()?;
     let results = futures::future::join_all(hosts.iter().map(ControllerHost::has_name_on_loopback)).await;
-    let host = hosts.iter().zip(results).find(|(_, result)| *result == Ok(true))?.0.host().to_owned();
+    let (on_loopback, _) = hosts.iter().zip(results).find(|(_, result)| *result == Ok(true))?;
+    let host = on_loopback.host().to_owned();
     file.controllers.listen_host = Some("0.0.0.0".to_owned());
     Some(format!(
         "{host} resolves its own name to the loopback interface, so the controllers will listen on all interfaces"
@@ -412,17 +414,18 @@ fn is_for_zookeeper(name: &str) -> bool {
     name.starts_with("zookeeper")
 }
 
-/// Copies the CA certificates from the broker's truststores into each secret whose name `is_due` accepts. A secret that
-/// the operator has supplied, or that was copied earlier, is kept.
+/// Copies the CA certificates from the broker's truststores into each secret whose name `is_selected` accepts. A secret
+/// that the operator has supplied, or that was copied earlier, is kept.
 async fn copy_authorities(
     machine: &BrokerMachine,
     draft: &mut ControllerDraft<'_>,
     folder: &MigrationFolder,
-    is_due: fn(&str) -> bool,
+    is_selected: fn(&str) -> bool,
 ) -> Result<(), Failure> {
-    for (name, stores) in
-        draft.authorities.iter().filter(|(name, stores)| is_due(name) && !stores.is_empty() && !folder.has_secret(name))
-    {
+    for (name, stores) in &draft.authorities {
+        if !is_selected(name) || stores.is_empty() || folder.has_secret(name) {
+            continue;
+        }
         match futures::future::try_join_all(stores.iter().map(|store| machine.read_certificates(store))).await {
             Ok(certificates) => folder.write_secret(name, &certificates.concat())?,
             Err(failure) => draft.notes.push(format!("the certificates for secrets/{name} were not copied: {failure}")),
@@ -432,7 +435,7 @@ async fn copy_authorities(
 }
 
 /// Writes the secrets of a draft, and puts its settings into `file`. Returns the secrets that are still missing.
-fn save(
+fn save_draft(
     draft: &ControllerDraft<'_>,
     file: &mut MigrationFile,
     folder: &MigrationFolder,
@@ -483,13 +486,15 @@ fn find_machines(facts: &ClusterFacts, listener: &str) -> BTreeMap<i32, String> 
     trusted.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
 }
 
-/// Chooses ids and ports that no broker has.
+/// Chooses ids and ports that no broker has. `read_host` is the machine of the broker whose file was read.
 fn avoid_brokers(controllers: &mut ControllersSection, facts: &ClusterFacts, read_host: &str) {
     let registrations = &facts.zookeeper.registrations;
-    while controllers.members().any(|(id, _)| registrations.contains_key(&id)) && controllers.first_id < u16::MAX - 1000
+    while controllers.members().any(|(id, _)| registrations.contains_key(&id))
+        && controllers.first_id < u16::MAX - ID_STEP
     {
-        controllers.first_id += 1000;
+        controllers.first_id += ID_STEP;
     }
+
     let hosts = registrations
         .values()
         .flat_map(|broker| broker.endpoints.values())

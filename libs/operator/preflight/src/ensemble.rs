@@ -9,7 +9,8 @@ use crate::ZooKeeperTarget;
 /// Where every ZooKeeper from 3.5 on lists its members.
 const MEMBERS_PATH: &str = "/zookeeper/config";
 
-fn join(servers: impl Iterator<Item = ServerAddress>, chroot: &str) -> String {
+/// Builds a connect string that names each server once.
+fn format_connect_string(servers: impl Iterator<Item = ServerAddress>, chroot: &str) -> String {
     let mut names = Vec::new();
     for name in servers.map(|server| server.to_string()) {
         if !names.contains(&name) {
@@ -30,7 +31,7 @@ pub(crate) fn replace_loopback(connect: &str, host: &str) -> Option<String> {
         true => ServerAddress { host: host.to_owned(), port: server.port },
         false => server.clone(),
     };
-    Some(join(connect.servers().iter().map(rename), connect.chroot()))
+    Some(format_connect_string(connect.servers().iter().map(rename), connect.chroot()))
 }
 
 /// Parses lines such as `server.1=zk1:2888:3888:participant;0.0.0.0:2181`. The listed client port may be missing, or
@@ -48,9 +49,10 @@ fn parse_members(text: &str, known: &ServerAddress) -> Vec<ServerAddress> {
             host.filter(|host| !is_loopback_address(host) && !["0.0.0.0", "::"].contains(host)).unwrap_or(&known.host);
         members.push((host, client.rsplit(':').next().and_then(|port| port.parse::<u16>().ok())));
     }
-    let has_ports = members.iter().any(|(_, port)| *port == Some(known.port));
+
+    let lists_known_port = members.iter().any(|(_, port)| *port == Some(known.port));
     let choose_port = |listed: Option<u16>| match listed {
-        Some(port) if has_ports => port,
+        Some(port) if lists_known_port => port,
         _ => known.port,
     };
     members.into_iter().map(|(host, port)| ServerAddress { host: host.to_owned(), port: choose_port(port) }).collect()
@@ -70,12 +72,13 @@ pub(crate) async fn list_members(zookeeper: &ZooKeeperTarget) -> Result<String, 
     if let Err(error) = session.close().await {
         tracing::debug!("can't close the ZooKeeper session: {error}");
     }
+
     let members = match connect.servers() {
         [known] => parse_members(&String::from_utf8_lossy(&listing), known),
         _ => Vec::new(),
     };
     let servers = if members.is_empty() { connect.servers().to_vec() } else { members };
-    Ok(join(servers.into_iter(), connect.chroot()))
+    Ok(format_connect_string(servers.into_iter(), connect.chroot()))
 }
 
 #[cfg(test)]
@@ -106,7 +109,7 @@ mod tests {
             ("server.1=b1:1:2:participant;0.0.0.0:2281", "b1:2181"),
             ("", ""),
         ] {
-            assert_eq!(join(parse_members(listing, &known).into_iter(), ""), expected, "{listing}");
+            assert_eq!(format_connect_string(parse_members(listing, &known).into_iter(), ""), expected, "{listing}");
         }
     }
 }

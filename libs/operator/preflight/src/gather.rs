@@ -34,7 +34,7 @@ use znodes::znode::path;
 use znodes::znode::topic::TopicZnode;
 
 use crate::ZooKeeperTarget;
-use crate::activity::check_no_migration;
+use crate::activity::read_migration_traces;
 use crate::log_directories::compare_log_directories;
 
 /// A cluster in ZooKeeper mode.
@@ -74,10 +74,12 @@ pub async fn gather(
     security: &ChannelSecurity,
 ) -> Result<ZooKeeperCluster, Failure> {
     let ZooKeeperCluster { summary, mut facts } = gather_from_brokers(zookeeper, controllers, security).await?;
-    facts.zookeeper.traces = check_no_migration(zookeeper.connector.as_ref()).await?;
+    facts.zookeeper.traces = read_migration_traces(zookeeper.connector.as_ref()).await?;
     (facts.zookeeper.foreign_znodes, facts.zookeeper.old_consumers) = find_other_users(zookeeper).await?;
+
     let importing = import_metadata(zookeeper, &summary.cluster_id, &mut facts);
     (facts.zookeeper.access_lists, ()) = tokio::try_join!(read_access_lists(zookeeper), importing)?;
+
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.unreachable = find_unreachable(registrations, security).await;
     if let Some(image) = &facts.image {
@@ -109,9 +111,11 @@ pub(crate) async fn gather_from_brokers(
     let mut facts = gather_start_facts(&MetadataImage::empty(), &zookeeper.connector, &settings, controllers).await?;
     facts.zookeeper.alive = summary.alive.clone();
     facts.zookeeper.ownerless = summary.ownerless.clone();
+
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.running = registrations.keys().copied().collect();
     facts.brokers.releases = ask_releases(registrations).await.into_iter().collect();
+
     let chosen = controllers.inter_broker_listener.as_deref();
     let asked =
         registrations.iter().map(async |(id, broker)| (*id, ask_for_settings(*id, broker, chosen, security).await));
@@ -131,16 +135,18 @@ pub(crate) async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<
     struct ConfigContent {
         config: BTreeMap<String, String>,
     }
-    let unread = |error| {
+    let explain_error = |error| {
         Failure::failed("the brokers' dynamic configs can't be read").why(format!("{error}")).next(CHECK_CREDENTIALS)
     };
+
     // This is only called for its errors, which explain a wrong address, chroot or login.
     inspect_cluster(zookeeper.connector.as_ref()).await?;
+
     let session = zookeeper.connector.connect().await?;
     let mut all = Vec::new();
-    for name in session.get_children(path::BROKER_CONFIGS).await.map_err(unread)?.names {
+    for name in session.get_children(path::BROKER_CONFIGS).await.map_err(explain_error)?.names {
         let path = path::broker_config(&name);
-        let data = session.get_data(&path).await.map_err(unread)?.data;
+        let data = session.get_data(&path).await.map_err(explain_error)?.data;
         let znode = if data.is_empty() { Ok(ConfigContent::default()) } else { serde_json::from_slice(&data) };
         all.extend(
             znode.map_err(|_| Failure::failed(format!("{path} can't be read")).next("run `zk2kraft check`"))?.config,
@@ -170,7 +176,11 @@ async fn ask_for_settings(
             Err(reason) => reasons.push(format!("{name}: {reason}")),
         }
     }
-    denied.map(Err).ok_or_else(|| ChannelError::transient(reasons.join(", ")))
+
+    match denied {
+        Some(denial) => Ok(Err(denial)),
+        None => Err(ChannelError::transient(reasons.join(", "))),
+    }
 }
 
 fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFacts) -> ZkStore {
@@ -209,6 +219,7 @@ async fn import_metadata(
         facts.zookeeper.stuck_deletions = find_stuck_deletions(&store).await.map_err(explain_read_error)?;
         facts.zookeeper.replicas_of_deletions = read_replicas(zookeeper, &facts.zookeeper.stuck_deletions).await?;
     }
+
     (facts.image, facts.zookeeper.problems) = load_image(&store, facts).await?;
     facts.gathered.extend([FactSource::Deletions, FactSource::Metadata]);
     facts.zookeeper.warnings = store.last_import().map(|imported| imported.warnings).unwrap_or_default();
@@ -226,14 +237,10 @@ async fn read_replicas(
     }
     let session = zookeeper.connector.connect().await?;
     for topic in topics {
-        if let Some(znode) =
-            session.get_data(&path::topic(topic)).await.ok().and_then(|node| TopicZnode::decode(&node.data).ok())
-        {
-            replicas.insert(
-                topic.clone(),
-                znode.partitions.into_values().flat_map(|partition| partition.replicas).collect(),
-            );
-        }
+        let Ok(node) = session.get_data(&path::topic(topic)).await else { continue };
+        let Ok(znode) = TopicZnode::decode(&node.data) else { continue };
+        let brokers = znode.partitions.into_values().flat_map(|partition| partition.replicas).collect();
+        replicas.insert(topic.clone(), brokers);
     }
     if let Err(error) = session.close().await {
         tracing::debug!("can't close the ZooKeeper session: {error}");
@@ -295,7 +302,8 @@ async fn find_other_users(zookeeper: &ZooKeeperTarget) -> Result<(Vec<String>, V
     let [at_root, old_consumers] = list_children(zookeeper.connector.as_ref(), ["/", "/consumers"]).await?;
     let is_expected =
         |name: &String| name == "zookeeper" || path::ROOTS.iter().any(|root| root.trim_start_matches('/') == name);
-    Ok((at_root.into_iter().filter(|name| !is_expected(name)).map(|name| format!("/{name}")).collect(), old_consumers))
+    let foreign_znodes = at_root.into_iter().filter(|name| !is_expected(name)).map(|name| format!("/{name}")).collect();
+    Ok((foreign_znodes, old_consumers))
 }
 
 /// The children of each path. A znode that is missing counts as empty, and so does one that the cluster's user may not
@@ -352,9 +360,9 @@ async fn find_unreachable(
     security: &ChannelSecurity,
 ) -> Vec<(NodeId, String, String)> {
     let mut trying = JoinSet::new();
-    for (id, listener) in
-        brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |listener| (*id, listener)))
-    {
+    let listeners =
+        brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |listener| (*id, listener)));
+    for (id, listener) in listeners {
         let address = listener.to_string();
         let network = security.network();
         let host = listener.host.clone().unwrap_or_default();

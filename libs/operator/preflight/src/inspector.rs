@@ -11,7 +11,7 @@ use metadata_core::id::NodeId;
 use restart_control::roll::list_lagging_brokers;
 use rollout::port::{BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
 
-use crate::activity::check_no_migration;
+use crate::activity::read_migration_traces;
 use crate::platform::choose_platform;
 use crate::{CheckRequest, CheckSummary, ZooKeeperSource, ZooKeeperTarget, backup, check_cluster, save_remedies};
 
@@ -41,7 +41,7 @@ impl ClusterInspector for SetupInspector<'_> {
     async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
         let connector = self.open_zookeeper().await?.connector;
         let (traces, summary) =
-            tokio::try_join!(check_no_migration(connector.as_ref()), inspect_cluster(connector.as_ref()))?;
+            tokio::try_join!(read_migration_traces(connector.as_ref()), inspect_cluster(connector.as_ref()))?;
         Ok(ZooKeeperState {
             has_migration: traces.marker != MarkerState::None
                 || matches!(traces.role, Some(ControllerRoleHolder::KRaft(_))),
@@ -88,10 +88,10 @@ impl ClusterInspector for SetupInspector<'_> {
 
     async fn check(&self) -> Result<CheckOutcome, Failure> {
         let results = check_cluster(&CheckRequest::of_setup(self.setup).await?).await?;
-        let worded = CheckSummary::of(&results);
+        let report = CheckSummary::of(&results);
         Ok(CheckOutcome {
-            summary: worded.refuse_blockers().map(|()| worded.summary.clone()),
-            lines: [worded.lines, save_remedies(&results.findings)].concat(),
+            summary: report.refuse_blockers().map(|()| report.summary.clone()),
+            lines: [report.lines, save_remedies(&results.findings)].concat(),
             is_large: results.is_large(),
         })
     }

@@ -62,11 +62,12 @@ pub(crate) async fn inspect_machines(
     for_controllers.extend(servers.iter().cloned());
 
     // The file for Kafka's controller can't be derived while a certificate is missing, which has a finding of its own.
-    let kafkas_file = |id| setup.derive_kafka_file(id).ok();
+    let derive_kafka_file = |id| setup.derive_kafka_file(id).ok();
     let inspect = async |(host, listener): (&ControllerHost<'_>, &Result<_, Failure>)| match listener {
-        Ok(_) => {
-            ignore_partial_zk_outage(host.inspect(kafkas_file(host.id).as_ref(), &for_controllers).await, &servers)
-        }
+        Ok(_) => ignore_partial_zk_outage(
+            host.inspect(derive_kafka_file(host.id).as_ref(), &for_controllers).await,
+            &servers,
+        ),
         Err(failure) => MachineFacts::new(host.host(), None).with(describe_failure(failure)),
     };
     let controller = hosts.first().and_then(|host| setup.derive_file_for_brokers(host.id).ok());
@@ -75,6 +76,7 @@ pub(crate) async fn inspect_machines(
         .buffered(PARALLEL_MACHINES_MAX);
     let (machines, brokers) =
         tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
+
     join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
     Ok((machines, brokers))
 }
@@ -103,18 +105,21 @@ impl BrokerInspection<'_> {
         let old_release = self.facts.brokers.old_release().filter(|release| release.is_migratable_with_agent());
         let host = host.with_agent(old_release.is_some());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
-        let new =
+        let conversion =
             self.controller.map(|controller| convert_settings(id, host.config(), &dynamic, controller, old_release));
-        let (mut machine, mut dirs) =
-            host.inspect(new.as_ref().and_then(|new| new.as_ref().ok()), self.addresses).await;
+        let kraft_settings = conversion.as_ref().and_then(|result| result.as_ref().ok());
+
+        let (mut machine, mut dirs) = host.inspect(kraft_settings, self.addresses).await;
         if self.setup.file.brokers.migration_mode
-            && let Some(Ok(new)) = &new
+            && let Some(kraft_settings) = kraft_settings
         {
-            let added = select_migration_settings(id, host.config().written(), new);
+            let added = select_migration_settings(id, host.config().written(), kraft_settings);
             machine.changes.splice(..0, describe_first_restart(&host, &added));
         }
 
-        machine.faults.extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
+        if let Some(Err(error)) = conversion {
+            machine.faults.push(MachineFault::ConfigRefused(error.to_string()));
+        }
         if self.setup.file.brokers.migration_mode {
             machine.faults.push(host.inspect_configuration_management().await);
         }

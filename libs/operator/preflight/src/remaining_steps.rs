@@ -17,6 +17,7 @@ pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) 
     let mut facts = ClusterFacts { accepted, image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.metadata_version = image.metadata_version_or_lowest();
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
+
     let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
     if !is_finalized {
         let remaining = report_roll(image, [], &RollQuestion::default()).list(RollPlace::is_remaining);
@@ -24,8 +25,11 @@ pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) 
         facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
     }
     facts.gathered.extend([FactSource::Metadata, FactSource::Settings]);
+
     let mut findings = check(CheckOccasion::Report, &facts);
-    findings.retain(|finding| !is_finalized || CODES_AFTER_FINALIZATION.contains(&finding.code));
+    if is_finalized {
+        findings.retain(|finding| CODES_AFTER_FINALIZATION.contains(&finding.code));
+    }
     findings
 }
 

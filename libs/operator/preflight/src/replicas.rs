@@ -53,7 +53,8 @@ pub struct CheckedBrokers {
     pub stray_brokers: Vec<NodeId>,
     /// The topics of those strays that are missing from the metadata altogether.
     pub lost_topics: BTreeSet<String>,
-    /// Replicas whose `partition.metadata` is missing, so that Kafka in KRaft mode would set them aside, and go on with empty ones.
+    /// Replicas whose `partition.metadata` is missing, so that Kafka in KRaft mode would set them aside, and go on with
+    /// empty ones.
     pub without_topic_id: Vec<TopicIdToWrite>,
     /// Every directory, with its conversion.
     pub conversions: Vec<DirectoryConversion>,
@@ -71,6 +72,7 @@ pub fn check_brokers(brokers: &[BrokerLogs], image: &MetadataImage, cluster_id: 
         }
         checked.check_missing_logs(broker, image);
     }
+
     let given: BTreeSet<NodeId> = brokers.iter().map(|broker| broker.id).collect();
     let replicas = image.topics().all_partitions().flat_map(|(_, partition)| partition.replicas.iter().copied());
     let unnamed: BTreeSet<NodeId> = replicas.filter(|id| !given.contains(id)).collect();
@@ -220,14 +222,16 @@ impl CheckedBrokers {
             .partition(in_metadata, replica.partition)
             .is_some_and(|partition| partition.isr.contains(&logs.id));
         let same_partition = |other: &&ReplicaDir| other.topic == replica.topic && other.partition == replica.partition;
-        let mut all = logs.dirs.iter().flat_map(|dir| &dir.replicas).filter(same_partition);
-        if !is_in_sync || all.any(|other| other.topic_id != Some(in_log)) {
+        let mut partition_logs = logs.dirs.iter().flat_map(|dir| &dir.replicas).filter(same_partition);
+        let has_other_log = partition_logs.any(|other| other.topic_id != Some(in_log));
+        if !is_in_sync || has_other_log {
             self.problems.push(format!(
                 "{path} has topic id {in_log}, but the topic of that name has id {in_metadata}: it is the log of an earlier topic; \
                  move it away"
             ));
             return;
         }
+
         // The log exists, although under another id, so `check_missing_logs` must not report it as well.
         self.replica_directories.insert((in_metadata, replica.partition, logs.id), DirectoryId::UNASSIGNED);
         let problem = format!(

@@ -28,12 +28,12 @@ impl CheckSummary {
     /// Puts the results of a check into words.
     pub fn of(CheckResults { cluster, findings, deferred, .. }: &CheckResults) -> Self {
         let mut groups = group_findings(findings);
-        let seen = &cluster.summary;
         let facts = &cluster.facts;
         let blocker_codes = Vec::from_iter(
             findings.iter().filter(|finding| finding.severity == Severity::Blocker).map(Finding::format_code),
         );
         let blockers = blocker_codes.len();
+
         let partitions =
             facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
         let result = match mention_unasked_brokers(&facts.brokers) {
@@ -43,10 +43,10 @@ impl CheckSummary {
         };
         let summary = format!(
             "cluster {} at {}, {}, {}{}; {result}",
-            seen.cluster_id,
-            seen.connect_string,
+            cluster.summary.cluster_id,
+            cluster.summary.connect_string,
             counted(facts.brokers.running.len(), "broker"),
-            counted(seen.topics, "topic"),
+            counted(cluster.summary.topics, "topic"),
             partitions.unwrap_or_default(),
         );
 
@@ -81,7 +81,14 @@ pub fn save_remedies(findings: &[Finding]) -> Vec<String> {
     let files =
         BTreeMap::from_iter(findings.iter().flat_map(|finding| &finding.files).map(|file| (&file.path, &file.text)));
     let save = |path, text: &str| MigrationFolder::open_current()?.write_nested(path, text.as_bytes());
-    files.into_iter().filter_map(|(path, text)| Some(format!("WARNING: {}", save(path, text).err()?))).collect()
+
+    let mut warnings = Vec::new();
+    for (path, text) in files {
+        if let Err(failure) = save(path, text) {
+            warnings.push(format!("WARNING: {failure}"));
+        }
+    }
+    warnings
 }
 
 /// What the summary must add if some brokers could not be asked for their settings.
@@ -96,11 +103,11 @@ fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. 
 
 /// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
 pub fn summarize_by_severity(groups: &[FindingGroup<'_>]) -> String {
-    let counted = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
+    let counts = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
         let count = groups.iter().filter(|group| group.code.severity() == severity).count();
         counted(count, severity.name())
     });
-    counted.join(", ")
+    counts.join(", ")
 }
 
 /// The text of the groups, at most [`SHOWN_MAX`] for each code.

@@ -1,7 +1,7 @@
 //! Finds hanging transactions by their offsets alone, because Kafka 2.8 can't list its transactions.
 //!
-//! The first reading finds the partitions with an open transaction. The second one comes after the rest of the check, and
-//! keeps those in which the same transaction is still open, and is old.
+//! The first reading finds the partitions with an open transaction. The second one comes after the rest of the check,
+//! and keeps those in which the same transaction is still open, and is old.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,11 +45,10 @@ impl FirstReading {
     /// finding for them.
     pub(crate) async fn take(facts: &ClusterFacts, security: &ChannelSecurity) -> Self {
         let reading = list_partitions_by_leader(facts).into_iter().map(async |(id, partitions)| {
-            (
-                id,
+            let answer =
                 ask_at_any_listener(facts, id, async |endpoint| read_leader(endpoint, security, &partitions).await)
-                    .await,
-            )
+                    .await;
+            (id, answer)
         });
         let leaders = join_all(reading).await;
         Self { ended_at: Instant::now(), leaders }
@@ -99,6 +98,7 @@ async fn read_leader(
     // transaction.
     let high_watermarks = list_offsets(&mut broker, partitions, OffsetKind::HighWatermark).await?;
     let last_stable = list_offsets(&mut broker, partitions, OffsetKind::LastStable).await?;
+
     let mut reading = LeaderReading {
         endpoint: endpoint.clone(),
         read_at: SystemTime::now(),
@@ -128,11 +128,14 @@ async fn find_stuck(
     if open.is_empty() {
         return Ok(open);
     }
+
     let mut broker = limit_time(BrokerConnection::open(&first.endpoint, security, NodeId::NONE)).await?;
     let recently = TimestampMs::from(first.read_at - OPEN_TRANSACTION_AGE).0;
     let first_recent = ask_about(&mut broker, &open, OffsetKind::FirstSince(recently)).await?;
     keep_old(&mut open, &first_recent);
-    // Check once right away, because they have usually all ended by now, and then there is no need to wait.
+
+    // Check once right away, because the transactions have usually all ended by now, and then there is no need to
+    // wait.
     for at in [Instant::now(), not_before] {
         if open.is_empty() {
             break;

@@ -88,7 +88,7 @@ impl ZooKeeperSource {
         // If a file of credentials can't be read, report that, not the errors that follow from it.
         let unreadable = RefCell::new(None);
         let read_credentials = |file: &Path| {
-            Ok(read(file).unwrap_or_else(|failure| {
+            Ok(read_text_file(file).unwrap_or_else(|failure| {
                 unreadable.replace(Some(failure));
                 String::new()
             }))
@@ -199,7 +199,7 @@ fn is_brokers_file(file: &Path) -> bool {
     has_brokers_keys && settings.get("process.roles") != Some("controller")
 }
 
-fn read(file: &Path) -> Result<String, Failure> {
+fn read_text_file(file: &Path) -> Result<String, Failure> {
     fs::read_to_string(file).map_err(|error| {
         Failure::failed(format!("{} can't be read", file.display())).because(&error).next("check --zookeeper-config")
     })

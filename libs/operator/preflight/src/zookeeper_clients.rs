@@ -26,17 +26,21 @@ enum ConnectedClients {
     Unknown,
 }
 
-/// Reads lines such as ` /10.0.0.7:51234[1](queued=0,recved=5,sent=5,sid=0x100,...)`. Only a client with a session has a `sid`.
+/// Reads lines such as ` /10.0.0.7:51234[1](queued=0,recved=5,sent=5,sid=0x100,...)`. Only a client with a session
+/// has a `sid`.
 fn parse_connections(answer: &str) -> Option<BTreeSet<String>> {
     if !answer.contains("(queued=") {
         return None;
     }
     let with_session = answer.lines().filter(|line| line.contains("sid=0x"));
-    Some(
-        with_session
-            .filter_map(|line| Some(line.split_once('/')?.1.split('(').next()?.rsplit_once(':')?.0.to_owned()))
-            .collect(),
-    )
+    Some(with_session.filter_map(parse_client_address).collect())
+}
+
+fn parse_client_address(line: &str) -> Option<String> {
+    let (_, after_slash) = line.split_once('/')?;
+    let endpoint = after_slash.split('(').next()?;
+    let (address, _port) = endpoint.rsplit_once(':')?;
+    Some(address.to_owned())
 }
 
 fn parse_count(answer: &str) -> Option<u64> {
@@ -81,6 +85,7 @@ pub(crate) async fn add_connected_clients(file: &MigrationFile, search: &mut Hol
             sleep(ASK_AGAIN_AFTER).await;
             clients = ask_server(&*network, &server).await;
         }
+
         let port = server.rsplit(':').next().unwrap_or_default();
         let how = format!("`ss -tn sport = :{port}` there lists them");
         match clients {

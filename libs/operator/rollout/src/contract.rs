@@ -19,7 +19,8 @@ pub const BROKER: NodeId = NodeId(1);
 /// The controller of every case. It has a log at the beginning, and is stopped.
 pub const CONTROLLER: NodeId = NodeId(3000);
 
-const IN_TIME: Duration = Duration::from_secs(600);
+/// Long enough that no switch or stop in a case runs out of time.
+const GENEROUS_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A freshly started broker, with hooks that let a case manipulate it without going through the port.
@@ -126,7 +127,7 @@ fn reverse(order: &SwitchOrder, target: SwitchTarget) -> SwitchOrder {
 
 async fn try_switch(probe: &dyn BrokerProbe, order: &SwitchOrder) -> Result<SwitchOutcome, Failure> {
     match probe.brokers().prepare_switch(BROKER, order.clone()).await {
-        Ok(prepared) => prepared.run(Instant::now() + IN_TIME).await,
+        Ok(prepared) => prepared.run(Instant::now() + GENEROUS_TIMEOUT).await,
         Err(failure) if probe.refuses_while_preparing() => Ok(SwitchOutcome::Failed(failure)),
         Err(failure) => Err(failure),
     }
@@ -144,7 +145,7 @@ async fn expect_refusal(probe: &dyn BrokerProbe, order: &SwitchOrder) -> Result<
 }
 
 async fn wait_for_stop(probe: &dyn BrokerProbe) {
-    let deadline = Instant::now() + IN_TIME;
+    let deadline = Instant::now() + GENEROUS_TIMEOUT;
     while probe.count_stops() == 0 && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
     }
@@ -156,15 +157,18 @@ pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn Br
     let order = order_kraft_mode(probe).await?;
     let before = brokers.read_state(BROKER).await?;
     assert!(before.is_running && !before.has_traces());
+
     switch(probe, &order).await?;
     assert!(brokers.tidy_up_after_rollback(BROKER).await.is_err());
     let state = brokers.read_state(BROKER).await?;
     assert!(state.is_running && probe.runs_new_release() && state.file == order.new_file);
     assert_eq!(state.unused_file.map(|unused| unused.file).as_ref(), Some(&before.file));
     assert_eq!((state.zookeeper_file.as_ref(), state.kraft_file.as_ref()), (Some(&before.file), Some(&order.new_file)));
+
     switch(probe, &reverse(&order, SwitchTarget::ZooKeeperMode)).await?;
     let state = brokers.read_state(BROKER).await?;
     assert!(!probe.runs_new_release() && !state.is_switched() && state.zookeeper_file.is_some());
+
     brokers.tidy_up_after_rollback(BROKER).await?;
     assert_eq!(brokers.read_state(BROKER).await?, before);
     Ok(())
@@ -283,6 +287,8 @@ pub async fn a_log_is_not_removed_under_its_controller(probe: &dyn MachineProbe)
     controllers.start(CONTROLLER).await?;
     assert!(controllers.remove_everything(CONTROLLER).await.is_err());
     assert_eq!(controllers.read_state(CONTROLLER).await?.data_dir, DataDirState::Ours);
+
+    // The removal runs twice, because it must be safe to repeat.
     controllers.stop(CONTROLLER).await?;
     for _ in 0..2 {
         controllers.remove_everything(CONTROLLER).await?;
@@ -299,6 +305,7 @@ pub async fn kafka_gets_a_directory_only_after_the_hand_over(probe: &dyn Machine
         !controllers.start_kafka(CONTROLLER, Duration::ZERO).await?
             && controllers.remove_beside_kafka(CONTROLLER).await.is_err()
     );
+
     probe.hand_over();
     assert_eq!(controllers.read_state(CONTROLLER).await?.data_dir, DataDirState::HandedOver);
     assert!(
@@ -306,6 +313,7 @@ pub async fn kafka_gets_a_directory_only_after_the_hand_over(probe: &dyn Machine
             && controllers.start_kafka(CONTROLLER, Duration::ZERO).await?
     );
     assert_eq!(controllers.read_state(CONTROLLER).await?.data_dir, DataDirState::KafkaStarted);
+
     controllers.remove_beside_kafka(CONTROLLER).await?;
     let state = controllers.read_state(CONTROLLER).await?;
     assert!(state.data_dir.is_handed_over() && !state.has_program && !state.has_files_set_aside);

@@ -54,15 +54,17 @@ impl Rollout<'_> {
 
         // A run that is limited to some brokers ends with their restarts.
         let last_stage = if self.options.restarts.among.is_empty() { until } else { until.min(StageName::Brokers) };
-        let mut begun = Vec::new();
+        let mut begun_stages = Vec::new();
         while let Some(stage) = self.find_due_stage(&survey)?.filter(|stage| stage.name() <= last_stage) {
             let is_before_takeover_again =
-                stage.name() < StageName::Takeover && begun.iter().any(|name| *name >= StageName::Takeover);
+                stage.name() < StageName::Takeover && begun_stages.iter().any(|name| *name >= StageName::Takeover);
             if is_before_takeover_again && survey.has_migration() == Ok(false) {
                 return Err(Failure::blocked("the migration was rolled back meanwhile")
                     .next("find out who did that; to start over, run the same command again"));
             }
-            match begun.iter().filter(|name| **name == stage.name()).count() {
+
+            let earlier_attempts = begun_stages.iter().filter(|name| **name == stage.name()).count();
+            match earlier_attempts {
                 0 => {}
                 ATTEMPTS_MAX => {
                     self.show(&survey);
@@ -75,7 +77,7 @@ impl Rollout<'_> {
                 _ => sleep(5 * POLL_INTERVAL).await,
             }
 
-            begun.push(stage.name());
+            begun_stages.push(stage.name());
             let flow = self.run_stage(stage, &survey).await?;
             survey = self.survey().await;
             if flow.is_break() {
@@ -193,6 +195,7 @@ impl ClusterSurvey {
                 advise_on_absent_broker(*first)
             );
         }
+
         match self.stage() {
             None => "the cluster runs nothing but Apache Kafka. `zk2kraft check` says whether ZooKeeper and the old release can go".to_owned(),
             _ if self.direction() == RollDirection::Back => {

@@ -72,7 +72,9 @@ impl Rollout<'_> {
                 survey = self.survey().await;
             }
         }
-        if self.run_unless_interrupted(self.remove_copies(&survey)).await? {
+
+        let has_removed_copies = self.run_unless_interrupted(self.remove_copies(&survey)).await?;
+        if has_removed_copies {
             survey = self.survey().await;
         }
         Ok(survey)
@@ -81,7 +83,8 @@ impl Rollout<'_> {
     async fn begin_rollback(&self) -> Result<ClusterSurvey, Failure> {
         let survey = self.survey().await;
         self.show_towards(RollDirection::Back, &survey);
-        if !survey.controllers.has_majority(|_| true) {
+        let have_most_answered = survey.controllers.has_majority(|_| true);
+        if !have_most_answered {
             survey.controllers.require_all_machines()?;
         }
         Ok(survey)
@@ -118,7 +121,9 @@ impl Rollout<'_> {
                 .await?;
             survey = self.survey().await;
         }
-        if self.show_rollback_plan(&survey)? {
+
+        let affects_clients = self.show_rollback_plan(&survey)?;
+        if affects_clients {
             self.confirm("Type yes to go back:", "nothing was rolled back").await?;
         }
 
@@ -133,8 +138,11 @@ impl Rollout<'_> {
             self.set_direction(RollDirection::Back).await?;
             self.wait_for_permits().await?;
         }
+
+        // Plan again, only to fail if the rollback has become impossible meanwhile.
         let survey = self.survey().await;
-        self.plan_rollback(&survey).map(|_| survey)
+        self.plan_rollback(&survey)?;
+        Ok(survey)
     }
 
     /// Waits until no other run holds a permit to restart a broker.
@@ -144,6 +152,7 @@ impl Rollout<'_> {
         loop {
             let report = self.assess_roll(&question).await?;
             report.direction.require(RollDirection::Back)?;
+
             let mut permitted = report.list_permits();
             // Ignore a permit from this operator's earlier `rollback`: this run prints the steps for that restart
             // again.
@@ -151,6 +160,7 @@ impl Rollout<'_> {
             if permitted.is_empty() {
                 return Ok(());
             }
+
             // Give back a permit from this operator's earlier `migrate`. It would only end once its broker registers,
             // and a broker that does not register may be the very reason for the rollback.
             let forward_holder = self.name_permit_holder(RollDirection::Forward);
@@ -159,6 +169,7 @@ impl Rollout<'_> {
                     .call("the return of the permit", QUERY, |port| port.return_permits(&forward_holder))
                     .await?;
             }
+
             let reasons = permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
             sleep(POLL_INTERVAL).await;
@@ -205,8 +216,10 @@ impl Rollout<'_> {
         let announce_left_behind = |id| self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
 
         for (id, state) in &survey.brokers {
+            // In migration mode a broker that is registered in ZooKeeper may still have migration settings.
+            let is_known_to_be_back = is_registered(id) && !self.route.uses_migration_mode;
             match state {
-                Err(_) if self.may_leave_behind(*id) || is_registered(id) && !self.route.uses_migration_mode => {
+                Err(_) if self.may_leave_behind(*id) || is_known_to_be_back => {
                     warnings.push(format!("broker {id} could not be inspected: run `zk2kraft rollback` again when its machine is back"));
                     announce_left_behind(id);
                 }

@@ -52,12 +52,14 @@ impl ClusterSurvey {
         let is_down = |state: &ControllerState| {
             state.status.is_none() && matches!(state.data_dir, DataDirState::Ours | DataDirState::KafkaStopped)
         };
+
         let mut codes = Vec::new();
         codes.extend(
             self.controllers.select(is_down).iter().map(|machine| MessageCode::ControllerDown.about(&machine.host)),
         );
         codes.extend(self.controllers.leader().iter().flat_map(|status| status.warning_codes.clone()));
         codes.extend(self.roll().iter().flat_map(|roll| roll.list_obstacle_codes()));
+
         for (id, state) in self.seen_brokers() {
             let is_serving = self.roll().is_none_or(|roll| roll.place_of(id).is_serving());
             let can_be_judged = self.has_started_in_kraft_mode(id) || is_serving && state.service_fault.is_some();
@@ -203,14 +205,9 @@ fn describe_with_remedies(failure: &Failure) -> String {
 
 fn describe_health(status: &StatusReport) -> Vec<String> {
     let mut lines: Vec<_> = status.warnings.iter().flat_map(|warning| labelled_lines("WARNING: ", warning)).collect();
-    lines.extend(
-        status
-            .served
-            .iter()
-            .flatten()
-            .flat_map(|served| served.list_obstacles())
-            .map(|lack| format!("WARNING: {lack}")),
-    );
+    let obstacles = status.served.iter().flatten().flat_map(|served| served.list_obstacles());
+    lines.extend(obstacles.map(|obstacle| format!("WARNING: {obstacle}")));
+
     // Before the takeover, `reason` only says that the controllers wait for the operator, which is not worth showing.
     let is_takeover_begun = status.lag_records.is_some() || status.taking_over;
     if !status.finalized
@@ -219,13 +216,14 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
     {
         lines.extend(labelled_lines("WAITING: ", reason));
     }
-    if status.unrepresentable_count + status.held_back_count + status.foreign_writes > 0
-        || !status.ignored_requests.is_empty()
-    {
+
+    let difference_count = status.unrepresentable_count + status.held_back_count + status.foreign_writes;
+    if difference_count > 0 || !status.ignored_requests.is_empty() {
         lines.push(
             "WARNING: ZooKeeper and the log don't have the same metadata: see `zk2kraft status --details`".to_owned(),
         );
     }
+
     if !status.finalized
         && let Some(lag) = status.lag_records
     {

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 
 use checks::format_acceptances;
-
 use control_protocol::{FinalizeChecks, TakeoverReport, describe_modes};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
@@ -119,10 +118,10 @@ pub(crate) fn find_objection(id: NodeId, state: &BrokerState) -> Option<Failure>
     if state.losses.is_empty() {
         return None;
     }
-    let lack = Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
+    let failure = Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
             .with_code(Acceptance::new(Code::LaunchDiffers, id))
             .next(format!("correct that in its service or its kafka-env.sh, and restart it; or if that is meant, add \"LAUNCH_DIFFERS:{id}\" to `accept` in zk2kraft.toml"));
-    Some(lack)
+    Some(failure)
 }
 
 /// Fails with `summary` if there are any failures, and lists each of them, and each next step once.

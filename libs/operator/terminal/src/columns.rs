@@ -1,7 +1,7 @@
 //! Text in columns.
 
-/// The rows of a table as lines. Columns from `first_numeric_column` on (counted from 0) are aligned to the right; no line ends with
-/// spaces.
+/// The rows of a table as lines. Columns from `first_numeric_column` on (counted from 0) are aligned to the right; no
+/// line ends with spaces.
 pub fn columns<const N: usize>(rows: &[[String; N]], first_numeric_column: usize) -> Vec<String> {
     let mut widths = [0; N];
     for row in rows {
@@ -9,13 +9,14 @@ pub fn columns<const N: usize>(rows: &[[String; N]], first_numeric_column: usize
             *width = (*width).max(cell.chars().count());
         }
     }
-    let line = |row: &[String; N]| {
+
+    let format_row = |row: &[String; N]| {
         let cells = row.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
             if column >= first_numeric_column { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
         });
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
-    rows.iter().map(line).collect()
+    rows.iter().map(format_row).collect()
 }
 
 #[cfg(test)]

@@ -32,22 +32,22 @@ impl InterruptSignal {
         let mut terminate = listen_for(SignalKind::terminate())?;
         let mut hangup = listen_for(SignalKind::hangup())?;
 
-        let (ask, asked) = watch::channel(false);
+        let (sender, receiver) = watch::channel(false);
         tokio::spawn(async move {
-            let mut first: Option<Instant> = None;
+            let mut first_signal_at: Option<Instant> = None;
             loop {
                 tokio::select! {
                     _ = interrupt.recv() => {}
                     _ = terminate.recv() => {}
                     _ = hangup.recv() => {}
                 }
-                ask.send_replace(true);
-                if first.get_or_insert_with(Instant::now).elapsed() >= SIGNAL_DEBOUNCE {
+                sender.send_replace(true);
+                if first_signal_at.get_or_insert_with(Instant::now).elapsed() >= SIGNAL_DEBOUNCE {
                     std::process::exit(FORCED_EXIT_CODE);
                 }
             }
         });
-        Ok(Self(asked))
+        Ok(Self(receiver))
     }
 
     /// A signal that is never requested: for tests, and for callers that stop in another way.
@@ -80,8 +80,8 @@ impl InterruptSignal {
 
     /// Returns when a stop is requested, at once if it was requested before.
     pub async fn wait_until_requested(&self) {
-        let mut asked = self.0.clone();
-        if asked.wait_for(|asked| *asked).await.is_err() {
+        let mut receiver = self.0.clone();
+        if receiver.wait_for(|is_requested| *is_requested).await.is_err() {
             // The sender is gone, so no request can come any longer.
             std::future::pending::<()>().await;
         }

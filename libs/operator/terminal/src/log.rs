@@ -30,14 +30,15 @@ pub enum LogFormat {
 const USER_MESSAGE_TARGET: &str = "zk2kraft::remark";
 
 /// Whether messages to people are printed as log events, which they are with JSON logging.
-static REMARKS_ARE_EVENTS: AtomicBool = AtomicBool::new(false);
+static MESSAGES_ARE_EVENTS: AtomicBool = AtomicBool::new(false);
 
 /// Starts logging: only warnings by default, more with `--verbose`, and exactly what `RUST_LOG` selects if it is set.
 pub fn start(verbose: bool, format: LogFormat) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|wanted| !wanted.is_empty());
-    let (filter, parse_error) = filter(wanted.as_deref(), verbose);
+    let (filter, parse_error) = parse_filter(wanted.as_deref(), verbose);
     let filter =
         if format == LogFormat::Json { filter.with_target(USER_MESSAGE_TARGET, LevelFilter::INFO) } else { filter };
+
     let lines = fmt::layer().with_writer(ProgressAwareWriter).with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
     let lines = match format {
         LogFormat::Json => lines.with_ansi(false).json().flatten_event(true).boxed(),
@@ -45,13 +46,15 @@ pub fn start(verbose: bool, format: LogFormat) {
         // Without --verbose only people read the log, and need neither target nor time.
         LogFormat::Text => lines.fmt_fields(printable_fields()).with_target(false).without_time().boxed(),
     };
+
     let (limit, report_omitted) = SecurityLogLimit::new();
     let started = tracing_subscriber::registry().with(lines).with(limit).with(filter).try_init();
     if let Err(error) = std::thread::Builder::new().name("log-limit".to_owned()).spawn(report_omitted) {
         tracing::warn!(%error, "lines that are left out of the log won't be counted");
     }
+
     // `try_init` fails if logging has started already, which only happens in tests.
-    REMARKS_ARE_EVENTS.store(format == LogFormat::Json && started.is_ok(), Ordering::Relaxed);
+    MESSAGES_ARE_EVENTS.store(format == LogFormat::Json && started.is_ok(), Ordering::Relaxed);
     if let Some(parse_error) = parse_error {
         tracing::warn!("RUST_LOG is ignored ({parse_error}): use LEVEL or TARGET=LEVEL, separated by commas");
     }
@@ -68,7 +71,7 @@ fn printable_fields() -> impl for<'writer> FormatFields<'writer> {
 
 /// Whether the log is in JSON, for a program to read.
 pub(super) fn is_json() -> bool {
-    REMARKS_ARE_EVENTS.load(Ordering::Relaxed)
+    MESSAGES_ARE_EVENTS.load(Ordering::Relaxed)
 }
 
 /// Prints a message to people, on stderr.
@@ -89,8 +92,8 @@ pub(super) fn print_failure(line: &dyn Display) {
     }
 }
 
-/// The filter, and the error if `wanted` can't be parsed.
-fn filter(wanted: Option<&str>, verbose: bool) -> (Targets, Option<String>) {
+/// Parses the filter in `wanted`. If that fails, it returns the default filter together with the error.
+fn parse_filter(wanted: Option<&str>, verbose: bool) -> (Targets, Option<String>) {
     let parse = |text: &str| text.parse::<Targets>().map_err(|error| error.to_string());
     // The defaults can be parsed, which a test checks.
     let default = || parse(default_filter(verbose)).unwrap_or_default();
@@ -154,7 +157,7 @@ mod tests {
             (Some("info,openraft=trace"), false, "migration", Level::DEBUG, false),
             (Some("openraft=loudly"), false, "migration", Level::WARN, true),
         ] {
-            let (filter, misread) = filter(wanted, verbose);
+            let (filter, misread) = parse_filter(wanted, verbose);
             assert_eq!(filter.would_enable(target, &level), logged, "{wanted:?}, {verbose}, {target} {level}");
             assert_eq!(misread.is_some(), wanted.is_some_and(|wanted| wanted.contains("loudly")));
         }

@@ -21,8 +21,8 @@ impl VerbOutcome {
         Self::default()
     }
 
-    /// Success, when [`Shell::print_object`](super::Shell::print_object) has already printed the object: a verb that stays in the
-    /// foreground prints it when it is ready, and nothing at its end.
+    /// Success, when [`Shell::print_object`](super::Shell::print_object) has already printed the object: a verb that
+    /// stays in the foreground prints it when it is ready, and nothing at its end.
     pub fn printed() -> Self {
         Self { printed: true, ..Self::default() }
     }

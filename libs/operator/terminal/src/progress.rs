@@ -37,7 +37,7 @@ impl ProgressDisplay {
         // The template is valid; if it were not, the default bar would do.
         let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
         let style = style.progress_chars("=> ").with_key("line", move |state: &ProgressState, text: &mut dyn Write| {
-            _ = text.write_str(&line(label, unit, state.pos(), total, state.elapsed()));
+            _ = text.write_str(&format_line(label, unit, state.pos(), total, state.elapsed()));
         });
         let bar = bars.add(ProgressBar::new(total).with_style(style));
         bar.enable_steady_tick(Duration::from_millis(200));
@@ -75,30 +75,30 @@ struct LineReporter {
     total: u64,
     done: u64,
     started: Option<Instant>,
-    last: Option<Instant>,
+    last_line_at: Option<Instant>,
 }
 
 impl LineReporter {
     fn new(label: &'static str, unit: &'static str, total: u64) -> Self {
-        Self { label, unit, total, done: 0, started: None, last: None }
+        Self { label, unit, total, done: 0, started: None, last_line_at: None }
     }
 
     /// The line that is due, if one is. Time starts with the first call.
     fn advance(&mut self, count: u64, now: Instant) -> Option<String> {
         self.done += count;
         let started = *self.started.get_or_insert(now);
-        let since = now.saturating_duration_since(self.last.unwrap_or(started));
+        let since = now.saturating_duration_since(self.last_line_at.unwrap_or(started));
         if since < LINE_INTERVAL {
             return None;
         }
-        self.last = Some(now);
-        Some(line(self.label, self.unit, self.done, self.total, now.saturating_duration_since(started)))
+        self.last_line_at = Some(now);
+        Some(format_line(self.label, self.unit, self.done, self.total, now.saturating_duration_since(started)))
     }
 }
 
 /// Formats a line of progress. If `done` exceeds `total`, the total was unknown or a bad estimate, so it is left out,
 /// and so is the time left.
-fn line(label: &str, unit: &str, done: u64, total: u64, elapsed: Duration) -> String {
+fn format_line(label: &str, unit: &str, done: u64, total: u64, elapsed: Duration) -> String {
     let left = total.checked_sub(done);
     let of_total = left.map(|_| format!(" of {}", group_digits(total))).unwrap_or_default();
     let mut parts = vec![format!("{label}: {}{of_total} {unit}", group_digits(done))];
@@ -137,7 +137,7 @@ mod tests {
             (1200, 1000, 1, "seed: 1 200 znodes, 1 200/s"),
             (7, 0, 1, "seed: 7 znodes, 7/s"),
         ] {
-            assert_eq!(line("seed", "znodes", done, total, Duration::from_secs(seconds)), expected);
+            assert_eq!(format_line("seed", "znodes", done, total, Duration::from_secs(seconds)), expected);
         }
     }
 

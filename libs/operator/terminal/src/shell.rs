@@ -71,7 +71,7 @@ impl Shell {
     /// object has. Without `--json` it prints nothing.
     pub fn print_object(&self, ok: bool, fields: FailureFields) {
         if self.json {
-            print(&mut io::stdout(), object(&self.verb, ok, self.started.elapsed().as_secs_f64(), fields));
+            print(&mut io::stdout(), build_object(&self.verb, ok, self.started.elapsed().as_secs_f64(), fields));
         }
     }
 
@@ -115,7 +115,7 @@ pub(super) fn print(stream: &mut impl Write, line: impl Display) {
     drop(written);
 }
 
-fn object(verb: &str, ok: bool, seconds: f64, mut fields: FailureFields) -> serde_json::Value {
+fn build_object(verb: &str, ok: bool, seconds: f64, mut fields: FailureFields) -> serde_json::Value {
     fields.insert("ok".to_owned(), ok.into());
     fields.insert("verb".to_owned(), verb.into());
     fields.insert("seconds".to_owned(), serde_json::json!((seconds * 1000.0).round() / 1000.0));
@@ -160,7 +160,7 @@ mod tests {
     fn every_object_has_ok_verb_and_seconds() {
         let fields = VerbOutcome::done().add_line("for people").field("topics", 7).into_fields().unwrap();
         let expected = serde_json::json!({"ok": true, "verb": "seed", "seconds": 1.235, "topics": 7});
-        assert_eq!(object("seed", true, 1.23456, fields), expected);
+        assert_eq!(build_object("seed", true, 1.23456, fields), expected);
     }
 
     #[test]

@@ -377,8 +377,12 @@ impl BrokerFacts {
                 self.protocols.extend(settings.protocol().map(|protocol| (id, protocol)));
                 self.settings.insert(id, settings);
             }
-            Ok(Err(denial)) => drop(self.denied.insert(id, denial.to_string())),
-            Err(reason) => drop(self.query_failures.insert(id, reason.to_string())),
+            Ok(Err(denial)) => {
+                self.denied.insert(id, denial.to_string());
+            }
+            Err(reason) => {
+                self.query_failures.insert(id, reason.to_string());
+            }
         }
     }
 
@@ -428,7 +432,7 @@ pub struct LogDirectoryFacts {
 impl LogDirectoryFacts {
     /// Whether the directories and the metadata disagree.
     pub fn has_differences(&self) -> bool {
-        !(self.problems.is_empty() && self.without_topic_id.is_empty() && self.strays.is_empty())
+        !self.problems.is_empty() || !self.without_topic_id.is_empty() || !self.strays.is_empty()
     }
 
     /// Keeps only the differences that the `second` comparison has found too. The directories and the metadata are read

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClientLogin, ClusterFacts, Kafka4Support, predict_kafka_4_support};
 
+/// How many brokers are named for each thing that could not be seen.
+const BROKERS_NAMED_MAX: usize = 3;
+
 /// What a broker calls a client that sends no name (KIP-511).
 const NO_NAME: &str = "unknown";
 
@@ -101,15 +104,13 @@ impl ClientInventory {
         // The brokers for which something could not be seen, by the description of what is missing.
         let mut gaps = BTreeMap::<String, Vec<_>>::new();
         for machine in &facts.machines {
-            match (machine.broker, &machine.requests) {
-                (None, _) | (_, Some(Ok(_))) => {}
-                (Some(id), Some(Err(why))) => gaps.entry(format!("software, because {why}")).or_default().push(id),
-                (Some(id), None) => {
-                    gaps.entry("software, which is only read from brokers on ZooKeeper".to_owned())
-                        .or_default()
-                        .push(id);
-                }
-            }
+            let Some(id) = machine.broker else { continue };
+            let gap = match &machine.requests {
+                Some(Ok(_)) => continue,
+                Some(Err(why)) => format!("software, because {why}"),
+                None => "software, which is only read from brokers on ZooKeeper".to_owned(),
+            };
+            gaps.entry(gap).or_default().push(id);
         }
         if facts.machines.is_empty() {
             inventory
@@ -140,7 +141,7 @@ impl ClientInventory {
         inventory.groups.sort_by(|one, other| one.name.cmp(&other.name));
 
         for (gap, ids) in gaps {
-            inventory.unseen.push(format!("broker {}: {gap}", abbreviate_list(&ids, 3, ids.len())));
+            inventory.unseen.push(format!("broker {}: {gap}", abbreviate_list(&ids, BROKERS_NAMED_MAX, ids.len())));
         }
         inventory
     }
@@ -173,6 +174,7 @@ pub(crate) fn predict_logins(
     if logins.is_empty() {
         logins.extend([ClientLogin::None, ClientLogin::Plain, ClientLogin::Scram, ClientLogin::MutualTls].map(Some));
     }
+
     let predict = |login: Option<ClientLogin>| {
         let measured = predict_kafka_4_support(&software.name, &software.version, login.unwrap_or(ClientLogin::None));
         match (login, measured) {
@@ -210,14 +212,15 @@ fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
     if !software.is_named() {
         return "judged by its requests; brokers have no name either".to_owned();
     }
+
     let predictions = predict_logins(software, facts);
     if let Some(Kafka4Support::Refused { reason, .. }) = find_refusal(&predictions) {
         return format!("REFUSED: {reason}");
     }
-    let served = predictions.iter().filter(|(_, support)| *support == Kafka4Support::Served).count();
-    match served {
+    let served_count = predictions.iter().filter(|(_, support)| *support == Kafka4Support::Served).count();
+    match served_count {
         0 => "not measured with Kafka 4".to_owned(),
-        _ if served == predictions.len() => "Kafka 4 serves it".to_owned(),
+        _ if served_count == predictions.len() => "Kafka 4 serves it".to_owned(),
         _ => "Kafka 4 serves it; not measured with every login of this listener".to_owned(),
     }
 }

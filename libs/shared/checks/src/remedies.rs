@@ -70,7 +70,7 @@ impl KafkaTools {
     }
 }
 
-fn name_file(name: &str, text: String) -> RemedyFile {
+fn build_file(name: &str, text: String) -> RemedyFile {
     RemedyFile { path: format!("{FOLDER}/{name}"), text: text.into() }
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn write_script(name: &str, commands: impl IntoIterator<Item = ShellC
     for command in commands {
         text += &format!("{command}\n");
     }
-    name_file(name, text)
+    build_file(name, text)
 }
 
 /// A partition, and the replicas that it is to have.
@@ -93,22 +93,31 @@ pub(crate) fn write_partitions(name: &str, partitions: &[PlannedPartition<'_>]) 
         serde_json::json!({"topic": topic, "partition": partition.0, "replicas": replicas}).to_string()
     };
     let rows = Vec::from_iter(partitions.iter().map(row)).join(",\n  ");
-    name_file(name, format!("{{\"version\": 1, \"partitions\": [\n  {rows}\n]}}\n"))
+    build_file(name, format!("{{\"version\": 1, \"partitions\": [\n  {rows}\n]}}\n"))
 }
 
 /// Chooses running brokers for new replicas. It prefers a rack that the partition does not use yet, then a broker that
 /// is already in the ISR, and then the broker with the fewest replicas.
 pub(crate) struct ReplicaPlanner<'a> {
-    /// The rack of each running broker, and its number of replicas, including the planned ones.
-    brokers: BTreeMap<NodeId, (Option<&'a str>, usize)>,
+    brokers: BTreeMap<NodeId, CandidateBroker<'a>>,
+}
+
+/// A running broker, which can take new replicas.
+struct CandidateBroker<'a> {
+    rack: Option<&'a str>,
+    /// Its number of replicas, including the planned ones.
+    replica_count: usize,
 }
 
 impl<'a> ReplicaPlanner<'a> {
     pub(crate) fn of(facts: &'a ClusterFacts, image: &MetadataImage) -> Self {
         let rack = |id| facts.zookeeper.registrations.get(id).and_then(|broker| broker.rack.as_deref());
-        let mut brokers = BTreeMap::from_iter(facts.brokers.running.iter().map(|id| (*id, (rack(id), 0))));
+        let mut brokers = BTreeMap::new();
+        for id in &facts.brokers.running {
+            brokers.insert(*id, CandidateBroker { rack: rack(id), replica_count: 0 });
+        }
         for id in image.topics().all_partitions().flat_map(|(_, partition)| &partition.replicas) {
-            brokers.entry(*id).and_modify(|(_, count)| *count += 1);
+            brokers.entry(*id).and_modify(|broker| broker.replica_count += 1);
         }
         Self { brokers }
     }
@@ -121,18 +130,19 @@ impl<'a> ReplicaPlanner<'a> {
             Vec::from_iter(partition.replicas.iter().copied().filter(|id| !partition.removing_replicas.contains(id)));
         let wanted = replicas.len().max(at_least);
         replicas.retain(|id| self.brokers.contains_key(id));
+
         while replicas.len() < wanted {
-            let racks: BTreeSet<_> = replicas.iter().filter_map(|id| self.brokers.get(id)?.0).collect();
+            let racks: BTreeSet<_> = replicas.iter().filter_map(|id| self.brokers.get(id)?.rack).collect();
             // The lowest weight wins. A broker in the ISR is preferred although a reassignment is removing it, because
             // it already has the messages.
-            let weigh = |id: &NodeId, (rack, count): &(Option<&str>, usize)| {
-                let is_rack_used = rack.is_some_and(|rack| racks.contains(rack));
+            let weigh = |id: &NodeId, broker: &CandidateBroker<'_>| {
+                let is_rack_used = broker.rack.is_some_and(|rack| racks.contains(rack));
                 let lacks_messages = !partition.isr.contains(id);
-                (is_rack_used, lacks_messages, *count)
+                (is_rack_used, lacks_messages, broker.replica_count)
             };
             let others = self.brokers.iter_mut().filter(|(id, _)| !replicas.contains(id));
-            let Some((id, (_, count))) = others.min_by_key(|(id, broker)| weigh(id, broker)) else { break };
-            *count += 1;
+            let Some((id, chosen)) = others.min_by_key(|(id, broker)| weigh(id, broker)) else { break };
+            chosen.replica_count += 1;
             replicas.push(*id);
         }
         replicas

@@ -22,6 +22,7 @@ pub fn without_spare_replica(
     for topic in proof_topics(image) {
         candidates.remove(&topic);
     }
+
     let named = candidates.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?)));
     named.flat_map(move |(topic, name)| {
         let min_in_sync = limits.of_topic(name);

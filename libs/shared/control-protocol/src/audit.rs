@@ -26,9 +26,9 @@ pub struct AuditEntry {
 
 /// Who runs this process: `ZK2KRAFT_OPERATOR`, or else the user and the machine, for example `root@ops1`.
 pub fn operator() -> String {
-    let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    set("ZK2KRAFT_OPERATOR").unwrap_or_else(|| {
-        let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(set);
+    let read_variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    read_variable("ZK2KRAFT_OPERATOR").unwrap_or_else(|| {
+        let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(read_variable);
         let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         format!("{}@{}", user.as_deref().unwrap_or("unknown"), host.trim())
     })

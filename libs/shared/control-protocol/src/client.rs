@@ -20,6 +20,7 @@ use crate::socket;
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Every message begins with its version.
 const MESSAGE_START: &[u8] = b"{\"v\":";
+/// How many lines that are not messages are skipped, such as the greeting of a login shell.
 const GREETING_LINES_MAX: usize = 1000;
 
 /// Sends a request to the controller that holds a data directory. `None` when no process listens there.
@@ -34,7 +35,7 @@ pub async fn ask<T: DeserializeOwned>(
     let Some(stream) = connect(data_dir).await? else { return Ok(None) };
     let answer = ask_over(stream, request, progress).await;
     let status = NextStep::by(OperatorAction::ShowStatusOf(data_dir.to_owned()), "check whether it still runs");
-    answer.map(Some).map_err(|broken| broken.into_failure(status))
+    answer.map(Some).map_err(|no_answer| no_answer.into_failure(status))
 }
 
 /// Connects to the socket of a data directory. `None` when no process listens there.
@@ -45,7 +46,7 @@ pub async fn connect(data_dir: &Path) -> Result<Option<UnixStream>, Failure> {
     let socket = socket::find(data_dir);
     match UnixStream::connect(&socket).await {
         Ok(stream) => Ok(Some(stream)),
-        Err(error) if is_absence(&error) => Ok(None),
+        Err(error) if means_no_listener(&error) => Ok(None),
         Err(error) => Err(Failure::failed(format!("can't open the control socket {}", socket.display()))
             .because(&error)
             .next("run this as the user who runs the controller")),
@@ -123,8 +124,8 @@ pub async fn ask_over<T: DeserializeOwned>(
         if let ControlResponse::Working { progress: Some(report) } = &answer {
             progress(report.clone());
         }
-        if let Some(ending) = answer.into_result() {
-            return serde_json::from_value(ending?).map_err(|_| {
+        if let Some(result) = answer.into_result() {
+            return serde_json::from_value(result?).map_err(|_| {
                 let unread = Failure::failed("the controller's answer can't be read");
                 unread.next("use the same version of zk2kraft on both sides").into()
             });
@@ -143,6 +144,6 @@ pub async fn is_held(path: &Path) -> bool {
 }
 
 /// Whether no process listens, because there is no socket or its process is dead.
-fn is_absence(error: &io::Error) -> bool {
+fn means_no_listener(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused | io::ErrorKind::NotADirectory)
 }

@@ -284,8 +284,11 @@ impl ControlResponse {
             Self::Working { .. } => None,
             Self::Done { result } => Some(Ok(result)),
             Self::Failed { exit_code, what, reasons, remedies, fields } => {
-                let failure = Failure::with_exit_code(exit_code, what).whys(reasons).fields(fields);
-                Some(Err(remedies.into_iter().fold(failure, Failure::next)))
+                let mut failure = Failure::with_exit_code(exit_code, what).whys(reasons).fields(fields);
+                for remedy in remedies {
+                    failure = failure.next(remedy);
+                }
+                Some(Err(failure))
             }
         }
     }
@@ -323,18 +326,22 @@ pub fn to_line(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
 /// # Errors
 /// The line is not such a message, or has another version.
 pub fn from_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Failure> {
-    let not_ours = |reason: String| {
+    let invalid_message = |reason: String| {
         Failure::failed("this is not a message of the control protocol")
             .why(reason)
             .next("use the same version of zk2kraft on both sides")
     };
+
     let value: Value = serde_json::from_slice(line)
-        .map_err(|error| not_ours(format!("not JSON: {:?} at column {}", error.classify(), error.column())))?;
+        .map_err(|error| invalid_message(format!("not JSON: {:?} at column {}", error.classify(), error.column())))?;
     match value.get("v").and_then(Value::as_u64) {
         Some(version) if version == u64::from(VERSION) => {}
-        Some(version) => return Err(not_ours(format!("its version is {version}, expected {VERSION}"))),
-        None => return Err(not_ours("it has no version `v`".to_owned())),
+        Some(version) => return Err(invalid_message(format!("its version is {version}, expected {VERSION}"))),
+        None => return Err(invalid_message("it has no version `v`".to_owned())),
     }
+
     let message: Result<VersionedMessage<T>, _> = serde_json::from_value(value);
-    message.map(|versioned| versioned.message).map_err(|_| not_ours("its fields are not those of version 1".to_owned()))
+    message
+        .map(|versioned| versioned.message)
+        .map_err(|_| invalid_message("its fields are not those of version 1".to_owned()))
 }

@@ -52,14 +52,15 @@ impl QuorumReport {
     /// A sentence for each member that has sent nothing in the last three seconds. That is much sooner than
     /// [`SILENT_MS`].
     pub fn describe_silent_members(&self) -> Vec<String> {
-        let describe = |member: &MemberReport| {
+        let mut sentences = Vec::new();
+        for member in self.members.iter().filter(|member| !member.is_in_step()) {
             let silence = match member.silent_ms {
-                _ if member.is_in_step() => return None,
-                Some(silent) => format!("has sent nothing for {} s", silent / 1000),
+                Some(silent_ms) => format!("has sent nothing for {} s", silent_ms / 1000),
                 None => "has never sent anything".to_owned(),
             };
-            Some(format!("controller {} at {} {silence}: check its log, and start it", member.id, member.address))
-        };
-        self.members.iter().filter_map(describe).collect()
+            let MemberReport { id, address, .. } = member;
+            sentences.push(format!("controller {id} at {address} {silence}: check its log, and start it"));
+        }
+        sentences
     }
 }

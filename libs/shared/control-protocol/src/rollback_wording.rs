@@ -105,13 +105,13 @@ fn describe_aftermath(report: &RollbackReport) -> Vec<String> {
             report.repaired_topics.len()
         ));
     }
-    lines.extend(report.leftover_topics.iter().map(|topic| {
+    for topic in &report.leftover_topics {
         let command = shell_command!("kafka-topics.sh --bootstrap-server BROKER --delete --topic {}", topic);
-        format!(
+        lines.push(format!(
             "if the empty topic {topic}, which the controllers created to test a broker, is still there, delete it: \
-                 {command}"
-        )
-    }));
+             {command}"
+        ));
+    }
     lines.extend(report.troubles.iter().map(|trouble| format!("  {trouble}")));
     lines
 }

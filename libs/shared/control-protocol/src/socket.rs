@@ -25,6 +25,8 @@ const PATH_BYTES_MAX: usize = 100;
 /// The prefix of the folder in which a socket is created. The folder is private, so that no other user can open the
 /// socket before its mode is set.
 const FOLDER_PREFIX: &str = ".control-";
+/// The socket's name in that folder. It is short, so that the path stays within the limit.
+const STAGING_FILE: &str = "s";
 /// The prefix of the folder below the temporary one.
 const TEMP_FOLDER_PREFIX: &str = "zk2kraft-control-";
 /// A longer pointer file is ignored.
@@ -49,7 +51,7 @@ impl Drop for BoundSocket {
     }
 }
 
-fn fits(path: &Path) -> bool {
+fn is_short_enough(path: &Path) -> bool {
     path.as_os_str().as_bytes().len() <= PATH_BYTES_MAX
 }
 
@@ -68,14 +70,15 @@ pub fn bind_socket(data_dir: &Path) -> Result<(UnixListener, BoundSocket), Failu
 fn bind_in(data_dir: &Path, temporary: &Path) -> io::Result<(UnixListener, BoundSocket)> {
     remove_left_overs(data_dir);
     let staging_folder = create_private_folder(FOLDER_PREFIX, data_dir)?;
-    let staging_socket = staging_folder.path().join("s");
-    if fits(&staging_socket) {
+    let staging_socket = staging_folder.path().join(STAGING_FILE);
+    if is_short_enough(&staging_socket) {
         let listener = bind_at(&staging_socket)?;
         let socket = data_dir.join(SOCKET_FILE);
         // The rename moves the socket, and replaces that of a dead process atomically.
         fs::rename(&staging_socket, &socket)?;
         return Ok((listener, BoundSocket { socket, pointer: None, _folder: None }));
     }
+
     let temp_folder = create_private_folder(TEMP_FOLDER_PREFIX, temporary)?;
     let socket = temp_folder.path().join(SOCKET_FILE);
     let listener = bind_at(&socket)?;
@@ -101,21 +104,22 @@ fn remove_left_overs(data_dir: &Path) {
             folder.file_name().is_some_and(|name| name.as_bytes().starts_with(TEMP_FOLDER_PREFIX.as_bytes()))
         });
         if let Some(folder) = temp_folder {
-            ignore(fs::remove_file(&socket));
-            ignore(fs::remove_dir(folder));
+            log_if_not_removed(fs::remove_file(&socket));
+            log_if_not_removed(fs::remove_dir(folder));
         }
-        ignore(fs::remove_file(data_dir.join(POINTER_FILE)));
+        log_if_not_removed(fs::remove_file(data_dir.join(POINTER_FILE)));
     }
-    ignore(fs::remove_file(data_dir.join(SOCKET_FILE)));
+    log_if_not_removed(fs::remove_file(data_dir.join(SOCKET_FILE)));
+
     for entry in fs::read_dir(data_dir).into_iter().flatten().flatten() {
         if entry.file_name().as_bytes().starts_with(FOLDER_PREFIX.as_bytes()) {
-            ignore(fs::remove_file(entry.path().join("s")));
-            ignore(fs::remove_dir(entry.path()));
+            log_if_not_removed(fs::remove_file(entry.path().join(STAGING_FILE)));
+            log_if_not_removed(fs::remove_dir(entry.path()));
         }
     }
 }
 
-fn ignore(result: io::Result<()>) {
+fn log_if_not_removed(result: io::Result<()>) {
     if let Err(error) = result
         && error.kind() != io::ErrorKind::NotFound
     {
@@ -135,7 +139,7 @@ fn read_pointer(data_dir: &Path) -> Option<PathBuf> {
     }
     let bytes = fs::read(path).ok()?;
     let socket = PathBuf::from(std::ffi::OsStr::from_bytes(&bytes));
-    if socket.is_absolute() && fits(&socket) { Some(socket) } else { None }
+    if socket.is_absolute() && is_short_enough(&socket) { Some(socket) } else { None }
 }
 
 #[cfg(test)]

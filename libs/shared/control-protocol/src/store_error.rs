@@ -5,14 +5,14 @@ use metadata_core::error::{Error, ErrorKind};
 
 /// The failure for such an error, with its causes as reasons, and the exit code for its kind.
 pub fn explain_store_error(error: Error) -> Failure {
-    let mut words = describe_error_chain(&error).into_iter();
-    let what = words.next().unwrap_or_default();
+    let mut messages = describe_error_chain(&error).into_iter();
+    let what = messages.next().unwrap_or_default();
     let failure = match error.kind() {
         ErrorKind::Corrupt => Failure::damaged(what),
         ErrorKind::GovernedElsewhere => Failure::blocked(what),
         _ => Failure::failed(what),
     };
-    failure.whys(words)
+    failure.whys(messages)
 }
 
 /// The failure of a read from ZooKeeper.

@@ -49,12 +49,11 @@ impl FromStr for Acceptance {
             let names = Code::ACCEPTABLE.map(|(code, _)| code.name()).join(", ");
             return Err(InvalidAcceptance(format!("{name} can't be accepted; these can: {names}")));
         };
-        match thing {
-            "" => Err(InvalidAcceptance(format!(
-                "name what it is accepted for, as in {name}:{kind}, or {name}:* for all"
-            ))),
-            _ => Ok(Self::new(code, thing)),
+        if thing.is_empty() {
+            let advice = format!("name what it is accepted for, as in {name}:{kind}, or {name}:* for all");
+            return Err(InvalidAcceptance(advice));
         }
+        Ok(Self::new(code, thing))
     }
 }
 

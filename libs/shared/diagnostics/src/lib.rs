@@ -239,16 +239,16 @@ impl StdError for Failure {}
 
 /// An error and its causes in words, nearest first. A cause that the error before it already quotes is left out.
 pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
+    let mut messages: Vec<String> = Vec::new();
     let mut next = Some(error);
     while let Some(cause) = next {
         let text = cause.to_string();
-        if words.last().is_none_or(|last| !last.contains(&text)) {
-            words.push(text);
+        if messages.last().is_none_or(|last| !last.contains(&text)) {
+            messages.push(text);
         }
         next = cause.source();
     }
-    words
+    messages
 }
 
 /// The failure of a command that ran on another machine, from the object that it has printed with `--json`.
@@ -264,8 +264,14 @@ pub fn failure_of_object(object: &FailureFields) -> Failure {
     };
     let code = object.get("exit_code").and_then(serde_json::Value::as_u64).and_then(|number| number.try_into().ok());
     let what = object.get("what").and_then(serde_json::Value::as_str).unwrap_or("it has failed");
-    let failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what);
-    texts("next").fold(failure.whys(texts("reasons")).with_codes(texts(CODES_FIELD)), Failure::next)
+
+    let mut failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what)
+        .whys(texts("reasons"))
+        .with_codes(texts(CODES_FIELD));
+    for step in texts("next") {
+        failure = failure.next(step);
+    }
+    failure
 }
 
 /// Returns null for a value that JSON can't hold, for example a map whose keys are not strings.

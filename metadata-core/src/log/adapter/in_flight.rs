@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::error::Result;
 use crate::id::Position;
@@ -24,13 +24,9 @@ struct SharedAppend {
     waiting: Mutex<Vec<Waker>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 impl Wake for SharedAppend {
     fn wake(self: Arc<Self>) {
-        let waiting = std::mem::take(&mut *lock(&self.waiting));
+        let waiting = std::mem::take(&mut *self.waiting.lock());
         for waker in waiting {
             waker.wake();
         }
@@ -41,12 +37,12 @@ impl SharedAppend {
     /// Ready once the append is answered. The answer is kept for [`Self::take`].
     fn poll(self: &Arc<Self>, cx: &mut Context<'_>) -> Poll<()> {
         {
-            let mut waiting = lock(&self.waiting);
+            let mut waiting = self.waiting.lock();
             if !waiting.iter().any(|waker| waker.will_wake(cx.waker())) {
                 waiting.push(cx.waker().clone());
             }
         }
-        let mut append = lock(&self.append);
+        let mut append = self.append.lock();
         if let AppendState::UnderWay(receipt) = &mut *append {
             let wake_all = Waker::from(Arc::clone(self));
             let Poll::Ready(answer) = Pin::new(receipt).poll(&mut Context::from_waker(&wake_all)) else {
@@ -61,7 +57,7 @@ impl SharedAppend {
 
     /// Takes the answer, which is there only once.
     fn take(&self) -> Option<Result<Position>> {
-        match &mut *lock(&self.append) {
+        match &mut *self.append.lock() {
             AppendState::UnderWay(_) => None,
             AppendState::Answered(answer) => answer.take(),
         }

@@ -36,7 +36,7 @@ pub struct ExportArgs {
     undo: bool,
 
     /// The metadata version to start with, from 3.3-IV3 to 3.9-IV0
-    #[arg(long, default_value = "3.9", value_name = "VERSION", value_parser = version)]
+    #[arg(long, default_value = "3.9", value_name = "VERSION", value_parser = parse_metadata_version)]
     metadata_version: MetadataVersion,
 
     /// The controller's id, which no broker may have
@@ -44,7 +44,7 @@ pub struct ExportArgs {
     node_id: i32,
 
     /// A broker's log directory to check, and with --combined or --convert-brokers to convert; give it once for each directory in log.dirs
-    #[arg(long, value_name = "ID=DIR", value_parser = path_of_broker, group = "brokers")]
+    #[arg(long, value_name = "ID=DIR", value_parser = parse_broker_dir, group = "brokers")]
     broker_dir: Vec<(NodeId, PathBuf)>,
 
     /// A broker's server.properties: its log directories are checked and its settings translated
@@ -96,11 +96,11 @@ impl ExportArgs {
     }
 }
 
-fn version(text: &str) -> Result<MetadataVersion, ConfigError> {
+fn parse_metadata_version(text: &str) -> Result<MetadataVersion, ConfigError> {
     supported_version(text.parse().map_err(|error| ConfigError::new(format!("{error}")))?)
 }
 
-fn path_of_broker(text: &str) -> Result<(NodeId, PathBuf), ConfigError> {
+fn parse_broker_dir(text: &str) -> Result<(NodeId, PathBuf), ConfigError> {
     let (id, dir) =
         text.split_once('=').ok_or_else(|| ConfigError::new("write it as ID=PATH, for example 1=/var/lib/kafka"))?;
     let id = id
@@ -121,11 +121,13 @@ pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {
         })
         .await;
     }
+
     let zookeeper = args.zookeeper.open(shell)?;
     let planned = tokio::select! {
         planned = plan_export(&request, &zookeeper) => planned?,
         () = interrupt.wait_until_requested() => return Err(Failure::failed("interrupted").why("nothing was written")),
     };
+
     // Not interruptible, because it is short, and can be repeated after a kill.
     let shell = shell.clone();
     let writing = move || {

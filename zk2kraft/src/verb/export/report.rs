@@ -95,7 +95,8 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
         lines.extend(format_section(&format!("configuration of {name}"), config.iter().cloned()));
     }
 
-    let directories: Vec<_> = checked.conversions.iter().map(|conversion| directory(request, conversion)).collect();
+    let directories: Vec<_> =
+        checked.conversions.iter().map(|conversion| describe_directory(request, conversion)).collect();
     let settings: Vec<_> = advice
         .into_iter()
         .map(|advice| SettingObject {
@@ -148,11 +149,13 @@ fn format_section(heading: &str, entries: impl Iterator<Item = String>) -> Vec<S
     lines
 }
 
-fn directory(request: &ExportRequest, conversion: &DirectoryConversion) -> DirectoryObject {
-    let state = match (conversion.is_done, request.converts() && !request.dry_run) {
-        (true, _) => "done",
-        (false, true) => "converted",
-        (false, false) => "to do",
+fn describe_directory(request: &ExportRequest, conversion: &DirectoryConversion) -> DirectoryObject {
+    let state = if conversion.is_done {
+        "done"
+    } else if request.converts() && !request.dry_run {
+        "converted"
+    } else {
+        "to do"
     };
     DirectoryObject {
         broker: conversion.broker.0,
@@ -178,7 +181,7 @@ fn list_mounts(brokers: &NamedBrokers) -> impl Iterator<Item = String> {
     })
 }
 
-/// How to start each node.
+/// Adds each combined node's configuration to `outcome`, and how to start the nodes.
 fn describe_nodes(
     request: &ExportRequest,
     plan: &ExportPlan,
@@ -213,7 +216,9 @@ fn describe_nodes(
     };
     lines.push(next.to_owned());
 
-    outcome = lines.into_iter().fold(outcome, VerbOutcome::add_line);
+    for line in lines {
+        outcome = outcome.add_line(line);
+    }
     outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed)
 }
 

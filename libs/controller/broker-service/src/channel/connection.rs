@@ -31,7 +31,7 @@ const LARGE_REQUEST_BYTES: usize = 1 << 20;
 /// The number of large requests that are sent at the same time. A hundred brokers with a million partitions get 5 GB.
 /// If all of it were sent at once, every request would time out before it was complete, and the network would be busy
 /// with retries for ever.
-const LARGE_AT_ONCE: usize = 8;
+const CONCURRENT_LARGE_REQUESTS_MAX: usize = 8;
 
 /// Limits how many large requests are sent at the same time.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(super) struct LargeRequestLimiter(Semaphore);
 
 impl Default for LargeRequestLimiter {
     fn default() -> Self {
-        Self(Semaphore::new(LARGE_AT_ONCE))
+        Self(Semaphore::new(CONCURRENT_LARGE_REQUESTS_MAX))
     }
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn deliver(
     let mut last_logged_reason = String::new();
     loop {
         let message = queue.wait_for_first().await;
-        let outcome = attempt(&route, &mut link, &queue, &message, &large_request_limiter).await;
+        let outcome = try_deliver(&route, &mut link, &queue, &message, &large_request_limiter).await;
         errors.note(receiver.id, outcome.as_ref().map(drop));
         match outcome {
             Ok(refused) => {
@@ -91,8 +91,8 @@ pub(super) async fn deliver(
     }
 }
 
-/// Sends a request, and returns what the broker refused of it.
-async fn attempt(
+/// Sends one request, after connecting if necessary. Returns a description of each part that the broker refused.
+async fn try_deliver(
     route: &BrokerRoute,
     link: &mut Option<(BrokerLink, OpenedLogs)>,
     queue: &RequestQueue,
@@ -104,30 +104,32 @@ async fn attempt(
         Some(usable) => link.insert(usable),
         None => link.insert((connect_to_registered_run(route, message.controller()).await?, OpenedLogs::default())),
     };
-    let answered = send_message(route.receiver.id, link, opened_logs, queue, message, large_request_limiter).await?;
-    if answered.codes.contains(&KafkaError::KafkaStorageError.code()) {
+
+    let errors = send_message(route.receiver.id, link, opened_logs, queue, message, large_request_limiter).await?;
+    if errors.codes.contains(&KafkaError::KafkaStorageError.code()) {
         queue.note_storage_error();
     }
-    refusals(&route.receiver, message, answered)
+    report_refusals(&route.receiver, message, errors)
 }
 
-/// What the broker refused of a request.
-fn refusals(
+/// Logs the errors in a broker's response, and returns a description of each part of the request that it refused.
+fn report_refusals(
     receiver: &RequestReceiver,
     message: &QueuedMessage,
-    answered: ResponseErrors,
+    errors: ResponseErrors,
 ) -> Result<Vec<String>, ChannelError> {
-    let ResponseErrors { codes, id_conflicts } = answered;
+    let ResponseErrors { codes, id_conflicts } = errors;
     let top_level_code = codes.first().copied().unwrap_or_default();
     check_authorized(top_level_code)?;
-    for error in errors_in(&codes) {
+    for error in describe_errors(&codes) {
         // Sending the request again would not help. Later changes are still sent. Kafka's controller also only logs it.
         tracing::warn!(broker = %receiver.id, request = message.name(), error, "a broker in ZooKeeper mode refuses a request");
     }
-    // For these two errors the partitions or topics are named instead.
+
+    // These two errors are reported elsewhere, with the names of the partitions or topics that they concern.
     let described_separately = [KafkaError::KafkaStorageError, KafkaError::InconsistentTopicId].map(KafkaError::code);
     let refused: Vec<i16> = codes.into_iter().filter(|code| !described_separately.contains(code)).collect();
-    let refused = errors_in(&refused).into_iter().map(|error| format!("{error} ({})", message.name()));
+    let refused = describe_errors(&refused).into_iter().map(|error| format!("{error} ({})", message.name()));
     Ok(refused.chain(id_conflicts).collect())
 }
 
@@ -245,7 +247,7 @@ fn known_epoch_error_code(stamp: propagate::RequestStamp) -> Option<i16> {
 }
 
 /// The name of each error in `codes`, with a count if it repeats.
-fn errors_in(codes: &[i16]) -> Vec<String> {
+fn describe_errors(codes: &[i16]) -> Vec<String> {
     let mut counted: BTreeMap<i16, usize> = BTreeMap::new();
     for code in codes.iter().filter(|code| **code != 0) {
         *counted.entry(*code).or_default() += 1;
@@ -265,5 +267,5 @@ pub(super) fn error_name(code: i16) -> String {
     }
 }
 
-/// In a probe, a broker responds to each request within this time.
+/// How long a probe waits for each of the broker's responses.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(15);

@@ -39,12 +39,12 @@ pub(super) async fn delete(
 ) -> Result<Vec<i16>, ChannelError> {
     let controller_id = request.stamp.controller.id;
     let mut confirmed = Vec::new();
-    let mut namesakes = Vec::new();
-    let mut failures = Vec::new();
-    let mut unasked: Vec<&StoppedTopic> = request.topics.iter().collect();
-    while !unasked.is_empty() {
-        let (asked, later) = split_off_duplicate_names(unasked);
-        let mut probe = build_id_probe(request, &asked);
+    let mut kept_topics = Vec::new();
+    let mut storage_errors = Vec::new();
+    let mut remaining: Vec<&StoppedTopic> = request.topics.iter().collect();
+    while !remaining.is_empty() {
+        let (probed, later) = split_off_duplicate_names(remaining);
+        let mut probe = build_id_probe(request, &probed);
         // An earlier deletion under the same name may have closed a log.
         opened_logs.forget(&probe);
         let answer = send_leader_and_isr(link, opened_logs, broker_id, &mut probe).await?;
@@ -56,26 +56,26 @@ pub(super) async fn delete(
 
         let codes =
             answer.topics.iter().flat_map(|topic| &topic.partition_errors).map(|partition| partition.error_code);
-        failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
-        for topic in asked {
+        storage_errors.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
+        for topic in probed {
             let confirmed_part = keep_confirmed(&answer, topic);
             if confirmed_part.partitions.len() < topic.partitions.len() {
-                namesakes.push((&*topic.name, topic.id));
+                kept_topics.push((&*topic.name, topic.id));
             }
             if !confirmed_part.partitions.is_empty() {
                 confirmed.push(confirmed_part);
             }
         }
-        unasked = later;
+        remaining = later;
     }
 
-    if !namesakes.is_empty() {
+    if !kept_topics.is_empty() {
         // Most often because the topics were created again since.
-        let topics = format_topic_list(namesakes.into_iter());
+        let topics = format_topic_list(kept_topics.into_iter());
         tracing::info!(broker = %broker_id, topics, "topics were removed from a broker that has replicas of other topics under the same names; these are kept");
     }
     if confirmed.is_empty() {
-        return Ok(failures);
+        return Ok(storage_errors);
     }
 
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
@@ -84,7 +84,7 @@ pub(super) async fn delete(
     fail_on_stale_epoch(answer.error_code)?;
     let mut codes = vec![answer.error_code];
     codes.extend(answer.partition_errors.iter().map(|partition| partition.error_code));
-    codes.extend(failures);
+    codes.extend(storage_errors);
     Ok(codes)
 }
 
@@ -130,7 +130,7 @@ fn build_id_probe(request: &StopReplicaRequest, topics: &[&StoppedTopic]) -> Lea
     leader_and_isr(&empty).with_topic_states(topics.collect())
 }
 
-/// The topic with only those partitions whose replicas belong to it.
+/// The topic, reduced to the partitions for which the broker's answer confirms that the replica may be deleted.
 fn keep_confirmed(answer: &LeaderAndIsrResponse, topic: &StoppedTopic) -> StoppedTopic {
     let answers = answer.topics.iter().find(|answered| TopicId(from_kafka(answered.topic_id)) == topic.id);
     let is_of_topic = |partition: &&StopReplicaPartition| {

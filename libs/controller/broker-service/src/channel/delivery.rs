@@ -16,21 +16,21 @@ use super::queue::{DeliveryState, OpenQueue, RequestQueue};
 #[derive(Debug, Clone, Default)]
 pub struct DeliveryMonitor {
     pub(super) brokers: Weak<Mutex<BTreeMap<NodeId, OpenQueue>>>,
-    pub(super) troubles: Option<watch::Receiver<BTreeMap<NodeId, String>>>,
+    pub(super) broker_errors: Option<watch::Receiver<BTreeMap<NodeId, String>>>,
 }
 
 impl DeliveryMonitor {
     /// The state of each broker that currently gets requests.
     pub fn snapshot(&self) -> BTreeMap<NodeId, DeliveryState> {
-        let trouble = |id| self.troubles.as_ref()?.borrow().get(&id).cloned();
+        let last_error_of = |id| self.broker_errors.as_ref()?.borrow().get(&id).cloned();
         self.queues()
             .into_iter()
-            .map(|(id, queue)| (id, DeliveryState { last_error: trouble(id), ..queue.delivery() }))
+            .map(|(id, queue)| (id, DeliveryState { last_error: last_error_of(id), ..queue.delivery() }))
             .collect()
     }
 
-    /// Returns once the brokers know the log up to `end` (exclusive), or after `wait_max`. A broker that is already
-    /// further behind than that is not waited for.
+    /// Returns once the brokers know the log up to `end` (exclusive), or after `wait_max`. It does not wait for a
+    /// broker that has already left a request unanswered for longer than `wait_max`.
     pub(crate) async fn wait_until_delivered(&self, end: Offset, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
         for (_, queue) in self.queues() {

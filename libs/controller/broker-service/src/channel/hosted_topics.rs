@@ -39,9 +39,8 @@ fn read_topics(response: &DescribeLogDirsResponse) -> Result<HostedTopics, Chann
     }
     let has_offline_directory = response.results.iter().any(|directory| directory.error_code != 0);
     let mut hosted = HostedTopics { has_offline_directory, ..HostedTopics::default() };
-    for topic in
-        response.results.iter().flat_map(|directory| &directory.topics).filter(|topic| !topic.partitions.is_empty())
-    {
+    let topics = response.results.iter().flat_map(|directory| &directory.topics);
+    for topic in topics.filter(|topic| !topic.partitions.is_empty()) {
         let numbers = topic.partitions.iter().map(|partition| partition.partition_index);
         hosted.partitions.entry(topic.name.to_string()).or_default().extend(numbers);
     }

@@ -68,7 +68,7 @@ pub struct TcpBrokerChannel {
     metadata_version: Option<MetadataVersion>,
     oldest_release: OldestRelease,
     assigned: topic_ids::TopicIdSource,
-    troubles: Arc<ChannelErrors>,
+    broker_errors: Arc<ChannelErrors>,
     probes: ProbeCache,
     encodings: EncodingCache,
     large_request_limiter: Arc<LargeRequestLimiter>,
@@ -95,7 +95,7 @@ impl TcpBrokerChannel {
 
     /// Shows what brokers have accepted. It stays up to date.
     pub fn deliveries(&self) -> DeliveryMonitor {
-        DeliveryMonitor { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.watch_broker_errors()) }
+        DeliveryMonitor { brokers: Arc::downgrade(&self.brokers), broker_errors: Some(self.watch_broker_errors()) }
     }
 
     /// Sets the source of ZooKeeper's topic ids. A probe then also reports brokers that keep replicas of those topics
@@ -121,15 +121,15 @@ impl BrokerChannel for TcpBrokerChannel {
     }
 
     fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
-        self.troubles.0.subscribe()
+        self.broker_errors.0.subscribe()
     }
 
     async fn open(&self, receiver: &RequestReceiver, taken: Option<Offset>) -> Result<()> {
         let queue = Arc::new(RequestQueue::new(QUEUE_MAX, taken));
         let security = Arc::clone(&self.security);
-        let troubles = Arc::clone(&self.troubles);
+        let broker_errors = Arc::clone(&self.broker_errors);
         let route = BrokerRoute { receiver: receiver.clone(), security, oldest_release: self.oldest_release.clone() };
-        let delivering = deliver(route, Arc::clone(&queue), troubles, Arc::clone(&self.large_request_limiter));
+        let delivering = deliver(route, Arc::clone(&queue), broker_errors, Arc::clone(&self.large_request_limiter));
         let delivering = tokio::spawn(delivering).abort_handle();
         self.brokers().insert(receiver.id, OpenQueue { queue, delivering });
         Ok(())
@@ -150,7 +150,7 @@ impl BrokerChannel for TcpBrokerChannel {
     async fn list_topics(&self, receiver: &RequestReceiver) -> Result<migration::propagate::HostedTopics> {
         // Don't connect to a broker that is failing. Its queue already retries, with pauses that are long enough to
         // keep the account from being locked.
-        if let Some(reason) = self.troubles.0.borrow().get(&receiver.id) {
+        if let Some(reason) = self.broker_errors.0.borrow().get(&receiver.id) {
             return Err(Error::not_applied(ErrorKind::Unavailable, reason.clone()));
         }
         let topics = hosted_topics::list_topics(receiver, &self.security).await;
@@ -159,7 +159,7 @@ impl BrokerChannel for TcpBrokerChannel {
 
     async fn close(&self, receiver: NodeId) -> Result<()> {
         self.brokers().remove(&receiver);
-        self.troubles.forget(receiver);
+        self.broker_errors.forget(receiver);
         Ok(())
     }
 }

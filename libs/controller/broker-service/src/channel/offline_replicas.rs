@@ -11,7 +11,7 @@ use migration::propagate::{LeaderAndIsrRequest, RequestType};
 
 /// Updates `offline` from the broker's answer to `request`. If the whole request was refused, the answer says nothing
 /// about disks.
-pub(super) fn follow_answer(
+pub(super) fn update_offline_replicas(
     offline: &mut OfflineReplicas,
     request: &LeaderAndIsrRequest,
     answer: &LeaderAndIsrResponse,
@@ -67,7 +67,7 @@ mod tests {
             let topic = LeaderAndIsrTopicError::default().with_topic_id(to_kafka(TOPIC.0));
             let topics = vec![topic.with_partition_errors(errors.collect())];
             let request = LeaderAndIsrRequest { stamp, request_type, topics: Vec::new(), live_leaders: Vec::new() };
-            follow_answer(
+            update_offline_replicas(
                 &mut offline,
                 &request,
                 &LeaderAndIsrResponse::default().with_error_code(whole).with_topics(topics),

@@ -38,15 +38,15 @@ impl OpenedLogs {
         };
         let mut topics = Vec::new();
         for topic in &request.topic_states {
-            let mut closed = Vec::new();
+            let mut unopened = Vec::new();
             for partition in &topic.partition_states {
                 if self.0.insert((topic.topic_id, partition.partition_index)) {
-                    closed.push(leaderless(partition));
+                    unopened.push(leaderless(partition));
                 }
             }
-            if !closed.is_empty() {
+            if !unopened.is_empty() {
                 let state = LeaderAndIsrTopicState::default().with_topic_name(topic.topic_name.clone());
-                topics.push(state.with_partition_states(closed));
+                topics.push(state.with_partition_states(unopened));
             }
         }
         if topics.is_empty() {
@@ -71,11 +71,11 @@ impl OpenedLogs {
     }
 }
 
-/// Sends LeaderAndIsr to broker `to`, in the way that its release needs.
+/// Sends LeaderAndIsr to a broker, in the way that its release needs.
 pub(super) async fn send_leader_and_isr(
     link: &mut BrokerLink,
     opened_logs: &mut OpenedLogs,
-    to: NodeId,
+    broker_id: NodeId,
     request: &mut LeaderAndIsrRequest,
 ) -> Result<LeaderAndIsrResponse, ChannelError> {
     let controller_id = node(request.controller_id);
@@ -88,7 +88,7 @@ pub(super) async fn send_leader_and_isr(
         }
     }
     if release <= BrokerRelease::V3_0
-        && let Some(opening) = opened_logs.open_for(request, to)
+        && let Some(opening) = opened_logs.open_for(request, broker_id)
     {
         // Errors in this response are ignored, because the real request below gets the same ones.
         link.ask(&opening, version, controller_id).await?;

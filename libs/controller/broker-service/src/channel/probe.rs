@@ -24,7 +24,7 @@ use super::release::check_release;
 use super::topic_ids::TopicIds;
 use super::{INIT_PRODUCER_ID_VERSION, TcpBrokerChannel};
 
-/// For how long a successful probe counts.
+/// How long a successful probe stays valid.
 const PASSED_PROBE_TTL: Duration = Duration::from_secs(30);
 
 /// Decides whether a broker can be taken over with the settings that it has. The crate `controller` implements it.
@@ -41,7 +41,7 @@ pub trait SettingsRules: std::fmt::Debug + Send + Sync {
 /// The results of the probes so far.
 #[derive(Debug, Default)]
 pub(super) struct ProbeCache {
-    tried: Mutex<BTreeMap<NodeId, ProbeAttempt>>,
+    attempts: Mutex<BTreeMap<NodeId, ProbeAttempt>>,
     rules: Option<Arc<dyn SettingsRules>>,
 }
 
@@ -62,25 +62,25 @@ impl TcpBrokerChannel {
     ) -> BTreeMap<NodeId, ProbeResult> {
         let probes = &self.probes;
         let ids = TopicIds::of(&self.assigned);
-        let mut asking = JoinSet::new();
+        let mut running_probes = JoinSet::new();
         for receiver in receivers.iter().filter(|receiver| probes.is_due(receiver)).cloned() {
             let context = ProbeContext {
                 security: Arc::clone(&self.security),
-                metadata: self.metadata_version,
+                metadata_version: self.metadata_version,
                 oldest_release: self.oldest_release.clone(),
                 ids: Arc::clone(&ids),
                 rules: probes.rules.clone(),
             };
-            asking.spawn(async move {
+            running_probes.spawn(async move {
                 let outcome = probe_broker(&receiver, &context, controller_id).await;
                 (receiver, outcome)
             });
         }
-        let mut outcomes = asking.join_all().await;
+        let mut outcomes = running_probes.join_all().await;
         outcomes.sort_by_key(|(receiver, _)| receiver.id);
 
-        // Compare topic names with ids on one broker only. All have them from the same controller, and the response is
-        // large.
+        // Compare topic names with ids on one broker only, because the response is large, and because all brokers got
+        // their metadata from the same controller.
         if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.error().is_none())
             && let ProbeOutcome::Reached(Ok(link)) = outcome
             && let Err(error) = ids.compare_names(link, controller_id).await
@@ -90,51 +90,56 @@ impl TcpBrokerChannel {
 
         for (receiver, outcome) in &outcomes {
             match outcome.error() {
-                Some(error) => self.troubles.note(receiver.id, Err(error)),
-                None => self.troubles.note(receiver.id, Ok(())),
+                Some(error) => self.broker_errors.note(receiver.id, Err(error)),
+                None => self.broker_errors.note(receiver.id, Ok(())),
             }
             probes.note(receiver, outcome);
         }
-        let known = probes.known();
-        receivers.iter().filter_map(|receiver| Some((receiver.id, known.get(&receiver.id)?.result.clone()))).collect()
+
+        let attempts = probes.attempts();
+        receivers
+            .iter()
+            .filter_map(|receiver| Some((receiver.id, attempts.get(&receiver.id)?.result.clone())))
+            .collect()
     }
 }
 
+/// The last probe of one run of a broker.
 #[derive(Debug)]
 struct ProbeAttempt {
     incarnation_id: IncarnationId,
     result: ProbeResult,
-    pauses: RetryBackoff,
+    backoff: RetryBackoff,
     /// When to ask again. After each refusal the wait is longer, so that no account gets locked.
     due: Instant,
 }
 
 impl ProbeCache {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProbeAttempt>> {
-        self.tried.lock()
+    fn attempts(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProbeAttempt>> {
+        self.attempts.lock()
     }
 
     /// Forgets passed probes, so that those brokers are probed again. Brokers that have failed keep their backoff.
     pub(super) fn expire(&self) {
-        self.known().retain(|_, attempt| attempt.result != ProbeResult::Passed);
+        self.attempts().retain(|_, attempt| attempt.result != ProbeResult::Passed);
     }
 
     fn is_due(&self, receiver: &RequestReceiver) -> bool {
-        let known = self.known();
-        known
-            .get(&receiver.id)
-            .is_none_or(|attempt| attempt.incarnation_id != receiver.incarnation_id || attempt.due <= Instant::now())
+        let attempts = self.attempts();
+        let Some(attempt) = attempts.get(&receiver.id) else { return true };
+        let has_restarted = attempt.incarnation_id != receiver.incarnation_id;
+        has_restarted || attempt.due <= Instant::now()
     }
 
     fn note(&self, receiver: &RequestReceiver, outcome: &ProbeOutcome) {
-        let mut known = self.known();
-        let mut pauses = known.remove(&receiver.id).map(|attempt| attempt.pauses).unwrap_or_default();
+        let mut attempts = self.attempts();
+        let mut backoff = attempts.remove(&receiver.id).map(|attempt| attempt.backoff).unwrap_or_default();
         let pause = match outcome.error() {
             None => {
-                pauses.note_success();
+                backoff.note_success();
                 PASSED_PROBE_TTL
             }
-            Some(error) => pauses.pause_after(error),
+            Some(error) => backoff.pause_after(error),
         };
         let result = match outcome {
             ProbeOutcome::Unreachable(error) => ProbeResult::Unreachable(error.to_string()),
@@ -142,8 +147,8 @@ impl ProbeCache {
             ProbeOutcome::Reached(Ok(_)) => ProbeResult::Passed,
         };
         let probed =
-            ProbeAttempt { incarnation_id: receiver.incarnation_id, result, pauses, due: Instant::now() + pause };
-        known.insert(receiver.id, probed);
+            ProbeAttempt { incarnation_id: receiver.incarnation_id, result, backoff, due: Instant::now() + pause };
+        attempts.insert(receiver.id, probed);
     }
 }
 
@@ -166,7 +171,7 @@ impl ProbeOutcome {
 /// What a probe needs.
 struct ProbeContext {
     security: Arc<ChannelSecurity>,
-    metadata: Option<MetadataVersion>,
+    metadata_version: Option<MetadataVersion>,
     oldest_release: OldestRelease,
     ids: Arc<TopicIds>,
     rules: Option<Arc<dyn SettingsRules>>,
@@ -201,7 +206,7 @@ async fn connect_and_authorize(
 async fn check_broker(
     link: &mut BrokerLink,
     receiver: &RequestReceiver,
-    ProbeContext { metadata, oldest_release, ids, rules, .. }: &ProbeContext,
+    ProbeContext { metadata_version, oldest_release, ids, rules, .. }: &ProbeContext,
     controller_id: NodeId,
 ) -> Result<(), ChannelError> {
     let release = link.read_release(controller_id).await?;
@@ -231,11 +236,11 @@ async fn check_broker(
     }
 
     if let Some(highest) = release.highest_metadata_version()
-        && let Some(metadata) = *metadata
-        && metadata > highest
+        && let Some(metadata_version) = *metadata_version
+        && metadata_version > highest
     {
         return Err(ChannelError::Refused(format!(
-            "it runs {release}, from which brokers in KRaft mode can't replicate at metadata version {metadata}: start the \
+            "it runs {release}, from which brokers in KRaft mode can't replicate at metadata version {metadata_version}: start the \
              controllers on new directories, with zk2kraft.metadata.version={highest}"
         )));
     }
@@ -248,9 +253,8 @@ async fn check_broker(
 async fn check_idempotent_write(link: &mut BrokerLink, controller_id: NodeId) -> Result<(), ChannelError> {
     let request =
         InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(0.into()).with_producer_epoch(-1);
-    if link.ask(&request, INIT_PRODUCER_ID_VERSION, controller_id).await?.error_code
-        == ResponseError::ClusterAuthorizationFailed.code()
-    {
+    let response = link.ask(&request, INIT_PRODUCER_ID_VERSION, controller_id).await?;
+    if response.error_code == ResponseError::ClusterAuthorizationFailed.code() {
         return Err(ChannelError::Transient(
             "the controllers' user lacks IdempotentWrite on the cluster: with kafka-acls.sh, allow that, and remove any ACL that denies it".to_owned(),
         ));

@@ -12,31 +12,32 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::offline_replicas::follow_answer;
+use super::offline_replicas::update_offline_replicas;
 use super::update_encoding::QueuedMessage;
 
 /// Requests in order. Unless it is empty, the queue has at most `max` of them.
 #[derive(Debug)]
 pub(super) struct RequestQueue {
-    inner: Mutex<QueueState>,
+    state: Mutex<QueueState>,
     max: usize,
     request_queued: Notify,
-    answers: Notify,
+    answer_received: Notify,
 }
 
 #[derive(Debug, Default)]
 struct QueueState {
     requests: VecDeque<QueueEntry>,
-    /// The oldest change that has been waiting since the queue became full.
+    /// The oldest change that was turned away because the queue was full.
     oldest_deferred: Option<UnansweredRequest>,
     /// What was answered so far, without what is still in the queue.
     delivery: DeliveryState,
     /// The offset up to which everything was answered.
     answered_end: Option<Offset>,
+    /// Whether the broker has refused any part of a request, or has reported a storage error.
     has_refused: bool,
     /// Whether a previous controller has sent the full state to the broker. This counts only once the broker has
     /// answered any request from this controller.
-    knows_everything: bool,
+    has_inherited_full_state: bool,
 }
 
 #[derive(Debug)]
@@ -46,27 +47,28 @@ struct QueueEntry {
 }
 
 impl RequestQueue {
-    /// An empty queue. `taken`: the offset up to which the broker has accepted everything from another controller.
+    /// An empty queue. `taken` is the offset up to which the broker has accepted everything from another controller.
     pub(super) fn new(max: usize, taken: Option<Offset>) -> Self {
-        let inner = QueueState { answered_end: taken, knows_everything: taken.is_some(), ..QueueState::default() };
-        Self { inner: Mutex::new(inner), max, request_queued: Notify::new(), answers: Notify::new() }
+        let state =
+            QueueState { answered_end: taken, has_inherited_full_state: taken.is_some(), ..QueueState::default() };
+        Self { state: Mutex::new(state), max, request_queued: Notify::new(), answer_received: Notify::new() }
     }
 
-    fn inner(&self) -> MutexGuard<'_, QueueState> {
-        self.inner.lock()
+    fn state(&self) -> MutexGuard<'_, QueueState> {
+        self.state.lock()
     }
 
     /// Appends requests: all or none. They reflect the log up to `end`.
-    pub(super) fn push(&self, more: impl ExactSizeIterator<Item = QueuedMessage>, end: Offset) -> EnqueueOutcome {
-        let mut inner = self.inner();
+    pub(super) fn push(&self, messages: impl ExactSizeIterator<Item = QueuedMessage>, end: Offset) -> EnqueueOutcome {
+        let mut state = self.state();
         let unanswered = UnansweredRequest { since: Instant::now(), end };
-        if !inner.requests.is_empty() && inner.requests.len() + more.len() > self.max {
-            inner.oldest_deferred.get_or_insert(unanswered);
+        if !state.requests.is_empty() && state.requests.len() + messages.len() > self.max {
+            state.oldest_deferred.get_or_insert(unanswered);
             return EnqueueOutcome::Full;
         }
-        inner.oldest_deferred = None;
-        inner.requests.extend(more.map(|message| QueueEntry { message: Arc::new(message), unanswered }));
-        drop(inner);
+        state.oldest_deferred = None;
+        state.requests.extend(messages.map(|message| QueueEntry { message: Arc::new(message), unanswered }));
+        drop(state);
         self.request_queued.notify_one();
         EnqueueOutcome::Queued
     }
@@ -74,7 +76,7 @@ impl RequestQueue {
     /// The first request, once there is one. It stays in the queue.
     pub(super) async fn wait_for_first(&self) -> Arc<QueuedMessage> {
         loop {
-            if let Some(first) = self.inner().requests.front() {
+            if let Some(first) = self.state().requests.front() {
                 return Arc::clone(&first.message);
             }
             self.request_queued.notified().await;
@@ -83,46 +85,49 @@ impl RequestQueue {
 
     /// Records the offline replicas in the broker's response.
     pub(super) fn note_offline_replicas(&self, request: &LeaderAndIsrRequest, answer: &LeaderAndIsrResponse) {
-        follow_answer(&mut self.inner().delivery.offline, request, answer);
+        update_offline_replicas(&mut self.state().delivery.offline, request, answer);
     }
 
     /// Records that the broker could not access some replica, which counts as a refusal for two reasons. If this
     /// controller fails before the log shows the replica as lost, the next controller must ask again. And a deletion
     /// may have to be sent again once the broker is back with that disk.
     pub(super) fn note_storage_error(&self) {
-        self.inner().has_refused = true;
+        self.state().has_refused = true;
     }
 
-    /// Removes `done` from the queue if it is still the first request. `refused` lists what the broker refused of it.
+    /// Removes `done` from the queue if it is still the first request. `refused` describes the parts of it that the
+    /// broker has refused.
     pub(super) fn mark_answered(&self, done: &Arc<QueuedMessage>, refused: Vec<String>) {
-        let mut inner = self.inner();
-        if !inner.requests.front().is_some_and(|first| Arc::ptr_eq(&first.message, done)) {
+        let mut state = self.state();
+        if !state.requests.front().is_some_and(|first| Arc::ptr_eq(&first.message, done)) {
             return;
         }
-        let Some(QueueEntry { unanswered, .. }) = inner.requests.pop_front() else { return };
+        let Some(QueueEntry { unanswered, .. }) = state.requests.pop_front() else { return };
         if !refused.is_empty() {
-            inner.has_refused = true;
+            state.has_refused = true;
         }
+
+        // The full state takes two requests: first UpdateMetadata, then LeaderAndIsr.
         match &**done {
             QueuedMessage::UpdateMetadata(_, update) if update.request_type() == RequestType::Full => {
-                inner.delivery.refused = refused
+                state.delivery.refused = refused
             }
-            // The second half of the full state.
             QueuedMessage::LeaderAndIsr(request) if request.request_type == RequestType::Full => {
-                inner.delivery.refused.extend(refused);
-                inner.delivery.answered_everything = true;
+                state.delivery.refused.extend(refused);
+                state.delivery.answered_everything = true;
             }
             _ => {}
         }
-        if inner.knows_everything {
-            inner.delivery.answered_everything = true;
+
+        if state.has_inherited_full_state {
+            state.delivery.answered_everything = true;
         }
-        if inner.delivery.answered_everything {
-            inner.delivery.delivered_end = Some(unanswered.end);
+        if state.delivery.answered_everything {
+            state.delivery.delivered_end = Some(unanswered.end);
             // One change may take several requests.
-            if inner.requests.front().is_none_or(|next| next.unanswered.end != unanswered.end) {
-                inner.answered_end = Some(unanswered.end);
-                self.answers.notify_waiters();
+            if state.requests.front().is_none_or(|next| next.unanswered.end != unanswered.end) {
+                state.answered_end = Some(unanswered.end);
+                self.answer_received.notify_waiters();
             }
         }
     }
@@ -130,26 +135,26 @@ impl RequestQueue {
     /// Returns once the broker has answered every request about the log up to `end` (exclusive).
     pub(super) async fn wait_for_answers(&self, end: Offset) {
         loop {
-            let answered = self.answers.notified();
-            if self.inner().answered_end >= Some(end) {
+            let answered = self.answer_received.notified();
+            if self.state().answered_end >= Some(end) {
                 return;
             }
             answered.await;
         }
     }
 
-    /// The offset up to which the broker has answered everything; `None` if it has not yet.
+    /// How far the broker has answered all requests; `None` until it is known to have the full state.
     pub(super) fn taken(&self) -> Option<QueueProgress> {
-        let inner = self.inner();
-        let is_fully_answered = inner.requests.is_empty() && inner.oldest_deferred.is_none();
-        Some(QueueProgress { end: inner.answered_end?, is_fully_answered, has_refused: inner.has_refused })
+        let state = self.state();
+        let is_fully_answered = state.requests.is_empty() && state.oldest_deferred.is_none();
+        Some(QueueProgress { end: state.answered_end?, is_fully_answered, has_refused: state.has_refused })
     }
 
     /// What the broker has accepted.
     pub(super) fn delivery(&self) -> DeliveryState {
-        let inner = self.inner();
-        let unanswered = inner.requests.front().map(|first| first.unanswered).or(inner.oldest_deferred);
-        DeliveryState { unanswered, ..inner.delivery.clone() }
+        let state = self.state();
+        let unanswered = state.requests.front().map(|first| first.unanswered).or(state.oldest_deferred);
+        DeliveryState { unanswered, ..state.delivery.clone() }
     }
 }
 
@@ -159,8 +164,8 @@ pub struct DeliveryState {
     /// Whether it has answered both full requests: UpdateMetadata for all partitions, and LeaderAndIsr for its own
     /// replicas. It is enough if it gave these answers to the previous active controller, and any answer to this one.
     pub answered_everything: bool,
-    /// What it refused of them: names of Kafka's errors, and topics whose replicas belong to others. Empty if it has
-    /// accepted everything.
+    /// What it refused of those two requests: the names of Kafka's errors, and the topics whose replicas it keeps under
+    /// other topic ids. Empty if it has accepted everything.
     pub refused: Vec<String>,
     /// The offset up to which the newest answered request reflects the log (exclusive).
     pub delivered_end: Option<Offset>,

@@ -22,14 +22,16 @@ impl ControlVersions {
 
     /// The newest versions that this release supports. It must be Kafka 2.8 or newer.
     pub(super) fn of(release: BrokerRelease) -> Self {
-        match release {
-            _ if release >= BrokerRelease::V3_4 => Self {
+        if release >= BrokerRelease::V3_4 {
+            Self {
                 leader_and_isr: LeaderAndIsrRequest::VERSION,
                 update_metadata: UpdateMetadataRequest::VERSION,
                 stop_replica: StopReplicaRequest::VERSION,
-            },
-            _ if release >= BrokerRelease::V3_2 => Self { leader_and_isr: 6, update_metadata: 7, stop_replica: 3 },
-            _ => Self { leader_and_isr: 5, update_metadata: 7, stop_replica: 3 },
+            }
+        } else if release >= BrokerRelease::V3_2 {
+            Self { leader_and_isr: 6, update_metadata: 7, stop_replica: 3 }
+        } else {
+            Self { leader_and_isr: 5, update_metadata: 7, stop_replica: 3 }
         }
     }
 }
@@ -39,12 +41,12 @@ impl ControlVersions {
 /// As a coordinator, it would lose the offsets that those brokers have written.
 pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> Result<(), ChannelError> {
     let oldest = oldest.get().min(BrokerRelease::OLDEST_WITHOUT_AGENT);
-    let reason = match release {
-        _ if release < BrokerRelease::OLDEST_SUPPORTED => "which is too old to be taken over: upgrade it first",
-        _ if release < oldest => {
-            "which is older than any broker that answered when the takeover was ordered: order the takeover again, or, if it has already happened, start this broker with the same release as the others"
-        }
-        _ => return Ok(()),
+    let reason = if release < BrokerRelease::OLDEST_SUPPORTED {
+        "which is too old to be taken over: upgrade it first"
+    } else if release < oldest {
+        "which is older than any broker that answered when the takeover was ordered: order the takeover again, or, if it has already happened, start this broker with the same release as the others"
+    } else {
+        return Ok(());
     };
     Err(ChannelError::Transient(format!("it runs {release}, {reason}")))
 }

@@ -345,9 +345,9 @@ async fn a_probe_finds_brokers_that_would_refuse_our_requests_and_is_not_repeate
         let channel = TcpBrokerChannel::new(ChannelSecurity::default()).with_settings_rules(Arc::new(NoObjections));
         for _ in 0..3 {
             channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
-            let troubles = channel.watch_broker_errors().borrow().clone();
-            assert_eq!(troubles.len(), usize::from(trouble.is_some()), "{troubles:?}");
-            assert!(trouble.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
+            let broker_errors = channel.watch_broker_errors().borrow().clone();
+            assert_eq!(broker_errors.len(), usize::from(trouble.is_some()), "{broker_errors:?}");
+            assert!(trouble.is_none_or(|part| broker_errors[&NodeId(1)].contains(part)), "{broker_errors:?}");
         }
         assert_eq!(asked.load(std::sync::atomic::Ordering::SeqCst), 1);
         channel.expire_probes();
@@ -367,10 +367,10 @@ async fn a_probe_finds_brokers_that_would_refuse_our_requests_and_is_not_repeate
 async fn who_refuses_the_controller_is_known_and_keeps_what_it_is_owed() {
     let (port, _) = answers(31).await;
     let channel = TcpBrokerChannel::new(ChannelSecurity::default());
-    let mut troubles = channel.watch_broker_errors();
+    let mut broker_errors = channel.watch_broker_errors();
     channel.open(&receiver(port), None).await.unwrap();
     channel.send(NodeId(1), vec![request(1)], Offset(0)).await.unwrap();
-    let told = troubles.wait_for(|all| all.contains_key(&NodeId(1)));
+    let told = broker_errors.wait_for(|all| all.contains_key(&NodeId(1)));
     tokio::time::timeout(Duration::from_secs(30), told).await.unwrap().unwrap();
     channel.close(NodeId(1)).await.unwrap();
     assert!(channel.watch_broker_errors().borrow().is_empty());
@@ -554,9 +554,9 @@ async fn a_deletion_that_is_refused_for_an_outdated_epoch_is_not_answered() {
     let (header, _) = read_request(&mut stream).await.unwrap();
     let refusal = LeaderAndIsrResponse::default().with_error_code(kafka_common::KafkaError::StaleBrokerEpoch.code());
     respond(&mut stream, header.correlation_id, &refusal, 7).await;
-    let mut troubles = channel.watch_broker_errors();
+    let mut broker_errors = channel.watch_broker_errors();
     tokio::select! {
-        troubles = troubles.wait_for(|it| !it.is_empty()) => assert!(troubles.unwrap()[&NodeId(1)].contains("refuses to delete")),
+        broker_errors = broker_errors.wait_for(|it| !it.is_empty()) => assert!(broker_errors.unwrap()[&NodeId(1)].contains("refuses to delete")),
         () = async { while channel.taken()[&NodeId(1)].end == Offset(1) { tokio::task::yield_now().await } } => {}
     }
     assert_eq!(channel.taken()[&NodeId(1)].end, Offset(1));
@@ -637,9 +637,9 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
             .with_topics_of(Arc::new(TopicReadings(Mutex::new(readings))))
             .with_settings_rules(Arc::new(NoObjections));
         channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
-        let troubles = channel.watch_broker_errors().borrow().clone();
-        assert_eq!(troubles.len(), usize::from(found.is_some()), "{troubles:?}");
-        assert!(found.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
+        let broker_errors = channel.watch_broker_errors().borrow().clone();
+        assert_eq!(broker_errors.len(), usize::from(found.is_some()), "{broker_errors:?}");
+        assert!(found.is_none_or(|part| broker_errors[&NodeId(1)].contains(part)), "{broker_errors:?}");
         assert_eq!(disks.names(), ["other-0", "same-0"]);
     }
 }

@@ -5,15 +5,14 @@
 //! connects. But a controller that uses the new id gets only INCONSISTENT_TOPIC_ID, and in KRaft mode brokers set such
 //! a replica aside and create an empty one. So each broker is checked before anything is claimed.
 //!
-//! The check is a Fetch as a follower that has no replica anywhere: it needs no permission except ClusterAction, which
-//! a controller must have, and reads nothing. A broker compares the ids before it looks up the replica that fetches
+//! For the check, the controller sends a Fetch as if it were a follower. That needs no permission except ClusterAction,
+//! which a controller must have, and reads no messages. A broker compares the ids before it looks up the follower
 //! (`ReplicaManager.readFromLog` of Kafka 3.1 to 3.9).
 //!
 //! | the response | what it means |
 //! | --- | --- |
-//! | INCONSISTENT_TOPIC_ID | its disks have another id than ZooKeeper |
-//! | UNKNOWN_TOPIC_ID | the controller in ZooKeeper mode has sent it another id than ZooKeeper has now, or has not sent
-//! the topic yet |
+//! | INCONSISTENT_TOPIC_ID | the id on the broker's disk differs from ZooKeeper's |
+//! | UNKNOWN_TOPIC_ID | its controller has sent it an id that differs from the znode's, or no id yet |
 //! | TOPIC_AUTHORIZATION_FAILED | the broker does not authorize the check |
 //! | KAFKA_STORAGE_ERROR | the replica is on a disk that has failed, so its id can't be compared |
 //! | anything else | the ids agree, or there is no replica to compare with |
@@ -90,6 +89,7 @@ impl TopicIds {
         if link.read_release(controller_id).await? < BrokerRelease::V3_1 {
             return Ok(());
         }
+
         let mut mismatches = find_mismatches(link, topics, controller_id, broker_id).await?;
         if !mismatches.unknown_ids.is_empty() {
             // Most of these topics were created or deleted since they were read. Those that still exist are checked
@@ -98,6 +98,7 @@ impl TopicIds {
             remaining.retain(|topic| topic.id.is_some_and(|id| mismatches.unknown_ids.contains(&id)));
             mismatches.unknown_ids = find_mismatches(link, &remaining, controller_id, broker_id).await?.unknown_ids;
         }
+
         match mismatches.describe(topics, broker_id) {
             Some(reason) => Err(ChannelError::Transient(reason)),
             None => Ok(()),
@@ -108,6 +109,8 @@ impl TopicIds {
     /// reads the znodes.
     pub(super) async fn compare_names(&self, link: &mut BrokerLink, controller_id: NodeId) -> Result<(), ChannelError> {
         let topics = self.topics.get().map(Vec::as_slice).unwrap_or_default();
+
+        // Ask for a limited number of partitions at a time, so that no response gets too large.
         let mut partitions = 0;
         let chunks = topics.split_inclusive(|topic| {
             partitions += topic.replicas.len();
@@ -125,6 +128,7 @@ impl TopicIds {
                 MetadataRequest::default().with_topics(Some(named.collect())).with_allow_auto_topic_creation(false);
             misnamed.extend(known_under_other_ids(chunk, &link.ask(&request, METADATA_VERSION, controller_id).await?));
         }
+
         if misnamed.is_empty() {
             return Ok(());
         }
@@ -169,6 +173,7 @@ fn build_fetch_requests(topics: &[AssignedTopic], controller_id: NodeId, broker_
         let of_topic = topic.replicas.iter().filter(|(_, brokers)| brokers.contains(&broker_id));
         replicas.extend(of_topic.map(|(partition, _)| (id, *partition)));
     }
+
     let requests = replicas.chunks(PARTITIONS_PER_REQUEST).map(|chunk| {
         let topics = chunk.chunk_by(|(one, _), (other, _)| one == other).filter_map(|of_topic| {
             let partition = |(_, partition): &(_, PartitionId)| {
@@ -179,7 +184,7 @@ fn build_fetch_requests(topics: &[AssignedTopic], controller_id: NodeId, broker_
             let partitions = of_topic.iter().map(partition).collect();
             Some(FetchTopic::default().with_topic_id(to_kafka(id.0)).with_partitions(partitions))
         });
-        // Without a session, and answered at once.
+        // A session epoch of -1 opens no fetch session, and a wait of 0 makes the broker answer at once.
         let request = FetchRequest::default().with_replica_id(broker(controller_id)).with_session_epoch(-1);
         request.with_max_wait_ms(0).with_min_bytes(0).with_topics(topics.collect())
     });
@@ -189,8 +194,11 @@ fn build_fetch_requests(topics: &[AssignedTopic], controller_id: NodeId, broker_
 /// Replicas and topics whose ids differ, or can't be compared.
 #[derive(Debug, Default)]
 struct TopicIdMismatches {
+    /// Replicas that the broker keeps on disk under a different topic id.
     on_disks: BTreeSet<(TopicId, PartitionId)>,
+    /// Replicas in a failed log directory, whose ids can't be compared.
     offline: BTreeSet<(TopicId, PartitionId)>,
+    /// Ids from ZooKeeper that the broker does not know.
     unknown_ids: BTreeSet<TopicId>,
 }
 
@@ -228,7 +236,7 @@ impl TopicIdMismatches {
                 hosted.map(move |(partition, _)| (&topic.name, (id, *partition)))
             })
         };
-        let directories = |among: &BTreeSet<(TopicId, PartitionId)>| {
+        let list_replicas = |among: &BTreeSet<(TopicId, PartitionId)>| {
             let found = replicas().filter(|(_, replica)| among.contains(replica));
             format_topic_list(found.map(|(name, (id, partition))| (format!("{name}-{partition}"), id)))
         };
@@ -237,18 +245,17 @@ impl TopicIdMismatches {
             let differing: BTreeSet<TopicId> = self.on_disks.iter().map(|(id, _)| *id).collect();
             let agrees = |replica| !self.on_disks.contains(&replica) && !self.offline.contains(&replica);
             let others_agree = replicas().any(|(_, replica)| differing.contains(&replica.0) && agrees(replica));
-            let advice = match others_agree {
-                true => "Other partitions of such a topic have the znode's id, so don't change its znode",
-                false => {
-                    "Only if partition.metadata has the same id in every replica of a topic, on all brokers, write \
-                     that id into its znode"
-                }
+            let advice = if others_agree {
+                "Other partitions of such a topic have the znode's id, so don't change its znode"
+            } else {
+                "Only if partition.metadata has the same id in every replica of a topic, on all brokers, write \
+                 that id into its znode"
             };
             return Some(format!(
                 "it keeps these partitions under other topic ids than their znodes have: {}. Their messages would \
                  become inaccessible. {advice}: docs/guides/troubleshooting.md has the commands for a znode and for single \
                  replicas",
-                directories(&self.on_disks)
+                list_replicas(&self.on_disks)
             ));
         }
 
@@ -256,7 +263,7 @@ impl TopicIdMismatches {
             return Some(format!(
                 "a log directory has failed, so the topic ids of these partitions can't be compared: {}. Replace the \
                  disk, and restart the broker",
-                directories(&self.offline)
+                list_replicas(&self.offline)
             ));
         }
         if self.unknown_ids.is_empty() {

@@ -25,12 +25,15 @@ fn epoch_range(version: i16) -> Range<usize> {
 #[derive(Debug)]
 pub(super) struct EncodedUpdate {
     request: UpdateMetadataRequest,
-    /// The encoded request: first in the version for brokers before Kafka 3.4, then in the newest version.
-    bytes: [OnceCell<Bytes>; 2],
+    /// The request, encoded in the version for brokers before Kafka 3.4.
+    old_version_bytes: OnceCell<Bytes>,
+    /// The request, encoded in the newest version.
+    newest_version_bytes: OnceCell<Bytes>,
 }
 
 impl EncodedUpdate {
-    fn is_of(&self, request: &UpdateMetadataRequest) -> bool {
+    /// Whether `request` differs from the encoded one at most in the broker epoch.
+    fn can_be_shared_with(&self, request: &UpdateMetadataRequest) -> bool {
         let cached = &self.request;
         let has_same_content =
             Arc::ptr_eq(&cached.topics, &request.topics) && Arc::ptr_eq(&cached.live_brokers, &request.live_brokers);
@@ -39,7 +42,7 @@ impl EncodedUpdate {
         has_same_content && has_same_sender && cached.request_type == request.request_type
     }
 
-    /// Whether it contains the full state.
+    /// Whether the request has the full state, or only changes.
     pub(super) fn request_type(&self) -> RequestType {
         self.request.request_type
     }
@@ -52,11 +55,15 @@ impl EncodedUpdate {
     ) -> Result<[Bytes; 3], ChannelError> {
         let encode = async || {
             let this = Arc::clone(self);
-            // Encoding it here would delay responses to brokers and operators.
+            // Encoding a large request on the async runtime would delay responses to brokers and operators.
             let encoding = tokio::task::spawn_blocking(move || this.encode(version));
             encoding.await.map_err(ChannelError::transient)?
         };
-        let slot = if version == UpdateMetadataRequest::VERSION { &self.bytes[1] } else { &self.bytes[0] };
+        let slot = if version == UpdateMetadataRequest::VERSION {
+            &self.newest_version_bytes
+        } else {
+            &self.old_version_bytes
+        };
         let bytes = slot.get_or_try_init(encode).await?;
         let Range { start, end } = epoch_range(version);
         let epoch = Bytes::copy_from_slice(&broker_epoch(stamp).to_be_bytes());
@@ -80,19 +87,23 @@ impl EncodingCache {
     pub(super) fn message(&self, request: BrokerRequest) -> QueuedMessage {
         match request {
             BrokerRequest::UpdateMetadata(request) => {
-                QueuedMessage::UpdateMetadata(request.stamp, self.shared(request))
+                QueuedMessage::UpdateMetadata(request.stamp, self.find_or_insert(request))
             }
             BrokerRequest::LeaderAndIsr(request) => QueuedMessage::LeaderAndIsr(request),
             BrokerRequest::StopReplica(request) => QueuedMessage::StopReplica(request),
         }
     }
 
-    fn shared(&self, request: UpdateMetadataRequest) -> Arc<EncodedUpdate> {
+    fn find_or_insert(&self, request: UpdateMetadataRequest) -> Arc<EncodedUpdate> {
         let mut all = self.0.lock();
         all.retain(|encoded| encoded.strong_count() > 0);
-        let known = all.iter().filter_map(Weak::upgrade).find(|encoded| encoded.is_of(&request));
+        let known = all.iter().filter_map(Weak::upgrade).find(|encoded| encoded.can_be_shared_with(&request));
         known.unwrap_or_else(|| {
-            let encoded = Arc::new(EncodedUpdate { request, bytes: Default::default() });
+            let encoded = Arc::new(EncodedUpdate {
+                request,
+                old_version_bytes: OnceCell::new(),
+                newest_version_bytes: OnceCell::new(),
+            });
             all.push(Arc::downgrade(&encoded));
             encoded
         })
@@ -170,7 +181,7 @@ mod tests {
         }
         assert_eq!(bodies[0][2].as_ptr(), bodies[1][2].as_ptr());
         drop(kept);
-        let another = encodings.shared(request(&Topics::from([]), &live, 50));
+        let another = encodings.find_or_insert(request(&Topics::from([]), &live, 50));
         assert_eq!(encodings.0.lock().len(), 1, "a request that every broker got is dropped");
         drop(another);
     }

@@ -36,10 +36,10 @@ use super::CurrentBrokers;
 pub(super) const AGENT_FEATURE: &str = "zk2kraft.agent";
 
 /// A broker that has not asked for the log for this long is forgotten.
-const APPLICANT_KEPT: Duration = Duration::from_secs(300);
+const APPLICANT_TTL: Duration = Duration::from_secs(300);
 
 /// How long a registration waits for its broker's next request for the log. Brokers ask twice a second.
-const ASKS_WITHIN: Duration = Duration::from_secs(2);
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// How often a waiting registration checks for that request.
 const ADMISSION_POLL: Duration = Duration::from_millis(20);
@@ -47,7 +47,8 @@ const ADMISSION_POLL: Duration = Duration::from_millis(20);
 /// A broker that asks for the log, and is not registered in KRaft mode.
 #[derive(Debug, Clone)]
 struct LogApplicant {
-    /// Whether it has records, or knows a later leader epoch than this controller.
+    /// Whether the broker already has a metadata log: it has records, or knows a later leader epoch than this
+    /// controller.
     has_a_log: bool,
     /// Why it was last turned away.
     refusal: Option<RegistrationRefusal>,
@@ -72,7 +73,9 @@ fn may_read(image: &MetadataImage, id: NodeId) -> bool {
     // waiting fetch would get them as soon as they are written.
     let may_be_migrating = image.features().metadata_version().is_none()
         || matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration);
-    id.0 < 0 || !may_be_migrating || image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker)
+    let is_tool = id.0 < 0;
+    let is_in_kraft_mode = image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker);
+    is_tool || !may_be_migrating || is_in_kraft_mode
 }
 
 /// Checks a registration in KRaft mode by this module's table. `has_a_log` is `None` if the broker has not fetched yet.
@@ -108,7 +111,7 @@ impl BrokerAdmission {
     /// The brokers that were refused in the last minutes because they lack the agent.
     fn without_agent(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
         let mut refused = self.without_agent.lock();
-        refused.retain(|_, asked| asked.elapsed() < APPLICANT_KEPT);
+        refused.retain(|_, asked| asked.elapsed() < APPLICANT_TTL);
         refused
     }
 
@@ -131,7 +134,8 @@ impl BrokerAdmission {
     /// mode. It is recognized by its znode, which it creates before its first fetch.
     pub(super) fn may_fetch(&self, image: &MetadataImage, id: NodeId) -> bool {
         let is_fenced = image.cluster().broker(id).is_some_and(|broker| broker.fenced);
-        may_read(image, id) && !(is_fenced && (self.in_zookeeper)().contains(&id))
+        let is_back_in_zookeeper_mode = || is_fenced && (self.in_zookeeper)().contains(&id);
+        may_read(image, id) && !is_back_in_zookeeper_mode()
     }
 
     fn applicants(&self) -> MutexGuard<'_, BTreeMap<NodeId, LogApplicant>> {
@@ -147,11 +151,13 @@ impl BrokerAdmission {
             return;
         }
         if before.is_none() {
-            applicants.retain(|_, applicant| now.duration_since(applicant.last_fetch_at) < APPLICANT_KEPT);
+            applicants.retain(|_, applicant| now.duration_since(applicant.last_fetch_at) < APPLICANT_TTL);
         }
+
         let refusal = match before.filter(|before| before.has_a_log == has_a_log) {
             Some(before) => before.refusal,
-            // Report it now. If it knows a later epoch, it follows none of our leaders, and so never asks to register.
+            // Don't wait for a registration request to report this. A broker that knows a later epoch follows none of
+            // our leaders, and so never sends one.
             None if has_a_log => {
                 let refusal = RegistrationRefusal::LogOfAnotherAttempt;
                 tracing::warn!(code = %refusal.code().about(id), broker = %id, %refusal, "a broker does not get the log");
@@ -177,7 +183,7 @@ impl BrokerAdmission {
                 .filter(|applicant| applicant.last_fetch_at >= began)
                 .map(|applicant| applicant.has_a_log);
             let outcome = check_kraft_mode(image, id, has_a_log, &uncompared);
-            if outcome != Err(RegistrationRefusal::LogNotRequested) || began.elapsed() >= ASKS_WITHIN {
+            if outcome != Err(RegistrationRefusal::LogNotRequested) || began.elapsed() >= FETCH_WAIT_MAX {
                 self.applicants().entry(id).and_modify(|applicant| applicant.refusal = outcome.clone().err());
                 return outcome;
             }
@@ -188,7 +194,7 @@ impl BrokerAdmission {
     /// The brokers that were turned away in the last minutes, and why.
     pub(super) fn refusals(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
         let applicants = self.applicants();
-        let recent = applicants.iter().filter(|(_, applicant)| applicant.last_fetch_at.elapsed() < APPLICANT_KEPT);
+        let recent = applicants.iter().filter(|(_, applicant)| applicant.last_fetch_at.elapsed() < APPLICANT_TTL);
         let mut refusals: BTreeMap<_, _> =
             recent.filter_map(|(id, applicant)| Some((*id, applicant.refusal.clone()?))).collect();
         refusals.extend(self.without_agent().keys().map(|id| (*id, RegistrationRefusal::AgentMissing)));

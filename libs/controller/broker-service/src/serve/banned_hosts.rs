@@ -19,15 +19,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 /// How long the result of a DNS lookup is cached, even if it has failed.
-const RESOLVED_FOR: Duration = Duration::from_secs(30);
+const DNS_CACHE_TTL: Duration = Duration::from_secs(30);
 
-const LOOKUP_MAX: Duration = Duration::from_secs(2);
+/// How long a DNS lookup may take.
+const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `None` until the first lookup has ended.
+/// The addresses of one host name; `None` until the first lookup has ended.
 type ResolvedAddresses = watch::Sender<Option<Vec<IpAddr>>>;
 
 pub(super) struct BannedHosts {
-    /// The brokers' static values.
+    /// The limits from the brokers' configuration files, as repeated in the controllers' file.
     from_files: AddressLimits,
     /// When each name was last looked up, and its addresses.
     names: Mutex<BTreeMap<String, (Option<Instant>, ResolvedAddresses)>>,
@@ -54,24 +55,33 @@ impl BannedHosts {
                 is_refused = true;
             }
         }
-        let advertised = || image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
-        if !is_refused || self.is_any_of(advertised().map(|endpoint| endpoint.host.as_str()).collect(), address).await {
+        if !is_refused {
             return None;
         }
+
+        let advertised = || image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
+        if self.is_any_of(advertised().map(|endpoint| endpoint.host.as_str()).collect(), address).await {
+            return None;
+        }
+
         let is_in_file = self.is_listed(&self.from_files, address, |limit| limit == 0).await;
         if is_in_file { Some(HostBan::Total) } else { Some(HostBan::AsClient) }
     }
 
+    /// Whether `limits` has an entry for `address` whose limit satisfies `matches_limit`.
     async fn is_listed(&self, limits: &AddressLimits, address: IpAddr, matches_limit: fn(u32) -> bool) -> bool {
         let hosts = limits.hosts().into_iter().filter(|(_, limit)| matches_limit(*limit));
         self.is_any_of(hosts.map(|(host, _)| host).collect(), address).await
     }
 
+    /// Whether one of `hosts` resolves to `address`.
     async fn is_any_of(&self, hosts: BTreeSet<&str>, address: IpAddr) -> bool {
         let resolved = join_all(hosts.into_iter().map(|host| self.resolve(host))).await;
         resolved.iter().any(|addresses| addresses.contains(&address))
     }
 
+    /// The distinct limits of all brokers. A broker's dynamic config overrides the cluster's default, which overrides
+    /// the files.
     fn limits_in_effect(&self, image: &MetadataImage) -> BTreeSet<AddressLimits> {
         let dynamic = |id| {
             let configs = image.config(&ConfigResource::broker(id));
@@ -94,7 +104,7 @@ impl BannedHosts {
             let mut names = self.names.lock();
             let (looked_up_at, addresses) =
                 names.entry(host.to_owned()).or_insert_with(|| (None, watch::Sender::new(None)));
-            if looked_up_at.is_none_or(|at| at.elapsed() >= RESOLVED_FOR) {
+            if looked_up_at.is_none_or(|at| at.elapsed() >= DNS_CACHE_TTL) {
                 *looked_up_at = Some(Instant::now());
                 tokio::spawn(look_up(host.to_owned(), addresses.clone()));
             }
@@ -105,7 +115,7 @@ impl BannedHosts {
 }
 
 async fn look_up(host: String, addresses: ResolvedAddresses) {
-    match timeout(LOOKUP_MAX, lookup_host((host.as_str(), 0))).await.unwrap_or_else(|late| Err(late.into())) {
+    match timeout(DNS_TIMEOUT, lookup_host((host.as_str(), 0))).await.unwrap_or_else(|late| Err(late.into())) {
         Ok(found) => drop(addresses.send_replace(Some(found.map(|socket| socket.ip().to_canonical()).collect()))),
         Err(error) => {
             tracing::warn!(host, %error, "a name can't be resolved; the limits for connections use its last addresses, if any");

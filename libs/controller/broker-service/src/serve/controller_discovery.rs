@@ -43,7 +43,7 @@ use crate::write::MetadataWriter;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a write waits while ZooKeeper is too far behind the log. After that, the next check tries again.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(5);
+const WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The most producer ids that are used up to make a broker ask for more. It asks for a block of 1,000 once it has
 /// handed out 900 of the last one, and may have prefetched another block (`RPCProducerIdManager`).
@@ -52,10 +52,19 @@ const PRODUCER_IDS_MAX: usize = 2_500;
 /// The number of requests that are sent before the first response is read.
 const PRODUCER_IDS_AT_ONCE: usize = 100;
 
-/// The longest time for which up-to-date brokers wait for the others to get the full state, and how often this is
-/// checked.
+/// How long the first requests for producer ids are put off while some brokers still lack the full state.
 const FULL_STATE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// How often to check, during that wait, which brokers have the full state.
 const FULL_STATE_POLL: Duration = Duration::from_millis(50);
+
+/// The brokers that have to prove that they work with this controller, by whether they have accepted the full state.
+struct InformedBrokers {
+    /// The brokers that have accepted it.
+    informed: Vec<(NodeId, BrokerEpoch, ListenerEndpoint)>,
+    /// The number of brokers that have not accepted it yet.
+    uninformed_count: usize,
+}
 
 /// What one run of a broker has proved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,10 +79,10 @@ struct RunEvidence {
 impl RunEvidence {
     /// The entry for this run of broker `id`. An entry from an earlier run is reset.
     fn evidence_of(all: &mut BTreeMap<NodeId, Self>, id: NodeId, epoch: BrokerEpoch) -> &mut Self {
-        let nothing = Self { epoch, requests: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
-        let evidence = all.entry(id).or_insert(nothing);
+        let no_evidence = Self { epoch, requests: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
+        let evidence = all.entry(id).or_insert(no_evidence);
         if evidence.epoch != epoch {
-            *evidence = nothing;
+            *evidence = no_evidence;
         }
         evidence
     }
@@ -120,13 +129,13 @@ impl DiscoveryLog {
             .unwrap_or_default()
     }
 
-    /// Notes something about this run of a broker.
+    /// Applies `change` to the evidence for this run of a broker.
     fn note(&self, id: NodeId, epoch: BrokerEpoch, change: impl FnOnce(&mut RunEvidence)) {
         change(RunEvidence::evidence_of(&mut self.all(), id, epoch));
     }
 
     /// Those of `brokers` that are due to be prompted for an ISR change, each with its `min.insync.replicas`.
-    fn to_prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) -> BTreeMap<NodeId, Option<usize>> {
+    fn due_for_prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) -> BTreeMap<NodeId, Option<usize>> {
         let all = self.all();
         let mut due = BTreeMap::new();
         for (id, epoch, _) in brokers {
@@ -143,7 +152,7 @@ impl DiscoveryLog {
 
 /// Makes brokers send requests to this controller.
 pub(super) struct DiscoveryTrigger<'a> {
-    pub(super) own: NodeId,
+    pub(super) controller_id: NodeId,
     pub(super) log: &'a Arc<dyn MetadataLog>,
     pub(super) writer: &'a MetadataWriter,
     pub(super) relays: &'a RelayEndpoints,
@@ -194,16 +203,16 @@ impl DiscoveryTrigger<'_> {
             }
 
             // A broker that has not heard of this controller yet would ask the old one.
-            let brokers = if has_waited { self.list_informed().0 } else { self.wait_until_all_informed().await };
+            let brokers = if has_waited { self.list_informed().informed } else { self.wait_until_all_informed().await };
             if !brokers.is_empty() {
                 has_waited = true;
             }
             self.prompt(&brokers).await;
-            self.clean_up().await;
+            self.delete_unneeded_topics().await;
 
             for (id, epoch, endpoint) in brokers {
                 let requests = self.discoveries.read_requests(id, epoch);
-                let has_asked = requests.reported_controller == Some(self.own) && requests.producer_ids;
+                let has_asked = requests.reported_controller == Some(self.controller_id) && requests.producer_ids;
                 if !has_asked && in_progress.insert(id) {
                     attempts.push(self.trigger_producer_id_request(id, epoch, endpoint));
                 }
@@ -213,18 +222,19 @@ impl DiscoveryTrigger<'_> {
 
     /// The brokers that have the full state. If some have it and others don't, this waits a while for the others.
     async fn wait_until_all_informed(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
-        let (mut informed, mut others) = self.list_informed();
+        let mut brokers = self.list_informed();
         let began = Instant::now();
-        while !informed.is_empty() && others > 0 && began.elapsed() < FULL_STATE_WAIT_MAX {
+        while !brokers.informed.is_empty() && brokers.uninformed_count > 0 && began.elapsed() < FULL_STATE_WAIT_MAX {
             // A hundred brokers hand out 100,000 producer ids before all of them have asked. That load must not
             // delay the full state, which partitions with a new leader are waiting for.
             tokio::time::sleep(FULL_STATE_POLL).await;
-            (informed, others) = self.list_informed();
+            brokers = self.list_informed();
         }
-        informed
+        brokers.informed
     }
 
-    /// Returns `id` when the attempt has ended. If it has failed, the next check tries again.
+    /// Tries to make a broker ask for producer ids, and returns `id` when the attempt has ended. If the attempt has
+    /// failed, the next check tries again.
     async fn trigger_producer_id_request(&self, id: NodeId, epoch: BrokerEpoch, endpoint: ListenerEndpoint) -> NodeId {
         if let Err(reason) = self.query_and_drain_producer_ids(id, epoch, &endpoint).await {
             tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
@@ -240,13 +250,12 @@ impl DiscoveryTrigger<'_> {
         brokers
     }
 
-    /// The brokers to prove that have accepted the full state, and the number of those that have not.
-    fn list_informed(&self) -> (Vec<(NodeId, BrokerEpoch, ListenerEndpoint)>, usize) {
+    fn list_informed(&self) -> InformedBrokers {
         let deliveries = self.deliveries.snapshot();
         let is_informed = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
         let (informed, others): (Vec<_>, Vec<_>) =
             self.brokers_to_prove().into_iter().partition(|(id, ..)| is_informed(id));
-        (informed, others.len())
+        InformedBrokers { informed, uninformed_count: others.len() }
     }
 
     /// Prompts each of `brokers` that is due, so that it asks for an ISR change.
@@ -263,7 +272,7 @@ impl DiscoveryTrigger<'_> {
             self.discoveries.note(*id, *epoch, |evidence| evidence.requests.is_alone = is_alone);
         }
 
-        let due = self.discoveries.to_prompt(brokers);
+        let due = self.discoveries.due_for_prompt(brokers);
         if due.is_empty() || is_alone {
             return;
         }
@@ -278,7 +287,7 @@ impl DiscoveryTrigger<'_> {
             Ok(plan_isr_prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
         };
         // If the outcome is unknown, a second prompt may follow. It does not touch the ISR that the first has shrunk.
-        match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
+        match self.writer.write_within(WriteClass::Administrative, WRITE_WAIT_MAX, decide).await {
             Ok(prompted) => {
                 for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
                     self.discoveries.note(*id, *epoch, |evidence| evidence.is_prompted = true);
@@ -289,7 +298,7 @@ impl DiscoveryTrigger<'_> {
     }
 
     /// Deletes the empty topics that were created for prompts, once they are no longer needed.
-    async fn clean_up(&self) {
+    async fn delete_unneeded_topics(&self) {
         let awaited = self
             .brokers_to_prove()
             .into_iter()
@@ -305,19 +314,20 @@ impl DiscoveryTrigger<'_> {
         epoch: BrokerEpoch,
         endpoint: &ListenerEndpoint,
     ) -> Result<(), ChannelError> {
-        let mut connection = BrokerConnection::open(endpoint, &self.relays.channel, self.own).await?;
+        let mut connection = BrokerConnection::open(endpoint, &self.relays.channel, self.controller_id).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
         let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
         let protocol = connection.read_setting(id, PROTOCOL_VERSION).await?;
-        let has_own_ids =
+        // Before protocol 3.0 a broker takes producer ids from ZooKeeper, and never asks the controller for them.
+        let takes_ids_from_zookeeper =
             protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
         self.discoveries.note(id, epoch, |evidence| {
             evidence.requests.reported_controller = Some(node(answer.controller_id));
-            if has_own_ids {
+            if takes_ids_from_zookeeper {
                 evidence.requests.producer_ids = true;
             }
-            evidence.min_in_sync = if has_own_ids { None } else { min_in_sync };
+            evidence.min_in_sync = if takes_ids_from_zookeeper { None } else { min_in_sync };
         });
 
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
@@ -343,7 +353,7 @@ pub(super) async fn delete_topics_of_prompts(
 ) {
     let decide = |image: &MetadataImage| Ok(delete_proof_topics(image, awaited));
     if !delete_proof_topics(&log.image(), awaited).records.is_empty()
-        && let Err(error) = writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await
+        && let Err(error) = writer.write_within(WriteClass::Administrative, WRITE_WAIT_MAX, decide).await
     {
         tracing::debug!(%error, "the topics of prompts were not deleted");
     }
@@ -359,7 +369,11 @@ mod tests {
         let id = NodeId(1);
         let epoch = BrokerEpoch(5);
         let due = |epoch| {
-            evidence.to_prompt(&[(id, epoch, ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 })])
+            evidence.due_for_prompt(&[(
+                id,
+                epoch,
+                ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 },
+            )])
         };
         assert!(due(epoch).is_empty(), "it was not asked yet");
         evidence

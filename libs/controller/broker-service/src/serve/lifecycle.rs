@@ -30,15 +30,15 @@ use super::admission::{AGENT_FEATURE, BrokerAdmission};
 use crate::write::MetadataWriter;
 
 /// How long a request waits for its registration to appear in the log. After that the broker retries.
-const REGISTERED_WITHIN: Duration = Duration::from_secs(5);
+const REGISTRATION_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A heartbeat that asks for a change is answered once that change is written, or after this time: then the broker
 /// learns of it with its next heartbeat.
-const DONE_WITHIN: Duration = Duration::from_secs(1);
+const HEARTBEAT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A broker in ZooKeeper mode that shuts down is answered once it leads no partitions, or after this time, which is
 /// less than its own timeout (`controller.socket.timeout.ms`). Then it asks again.
-const LEADERSHIP_MOVED_WITHIN: Duration = Duration::from_secs(20);
+const CONTROLLED_SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// How often sessions are checked.
 const SESSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -76,17 +76,17 @@ impl LifecycleService {
         let has_agent = request.features.remove(AGENT_FEATURE).is_some();
         let id = request.id;
         let incarnation_id = request.incarnation_id;
+
         // The rules depend on the log's first records, which say whether it is for a migration.
-        self.wait_for_image(REGISTERED_WITHIN, |image| image.features().metadata_version())
+        self.wait_for_image(REGISTRATION_WAIT_MAX, |image| image.features().metadata_version())
             .await
             .map_err(KafkaError::code)?;
 
-        let admitted = match request.is_migrating_zk_broker {
-            true => Ok(()),
-            false => {
-                let outcome = self.admission.check_kraft_mode(&self.log.image(), id).await;
-                outcome.and_then(|()| self.admission.check_agent(id, has_agent))
-            }
+        let admitted = if request.is_migrating_zk_broker {
+            Ok(())
+        } else {
+            let outcome = self.admission.check_kraft_mode(&self.log.image(), id).await;
+            outcome.and_then(|()| self.admission.check_agent(id, has_agent))
         };
         if let Err(refusal) = admitted.and_then(|()| self.migration.register_broker(request)) {
             tracing::warn!(code = %refusal.code().about(id), broker = %id, %refusal, "a broker's registration was refused");
@@ -101,7 +101,7 @@ impl LifecycleService {
                 .filter(|broker| broker.incarnation_id == incarnation_id)
                 .map(|broker| broker.epoch)
         };
-        self.wait_for_image(REGISTERED_WITHIN, find_epoch).await.map_err(KafkaError::code)
+        self.wait_for_image(REGISTRATION_WAIT_MAX, find_epoch).await.map_err(KafkaError::code)
     }
 
     /// Waits until `find` finds something in the image, while this controller leads.
@@ -165,14 +165,14 @@ impl LifecycleService {
                 own_registration(image)
                     .filter(|broker| !broker.directories.iter().any(|directory| failed.contains(directory)))
             };
-            self.wait_for_image(REGISTERED_WITHIN, without_failed_directories).await.map_err(KafkaError::code)?;
+            self.wait_for_image(REGISTRATION_WAIT_MAX, without_failed_directories).await.map_err(KafkaError::code)?;
         }
 
         let mut registered = own_registration(&self.log.image()).ok_or(KafkaError::StaleBrokerEpoch.code())?;
         let settled = |image: &MetadataImage| {
             own_registration(image).filter(|broker| is_heartbeat_settled(&heartbeat, shutdown, broker, image, id))
         };
-        if let Ok(updated) = self.wait_for_image(DONE_WITHIN, settled).await {
+        if let Ok(updated) = self.wait_for_image(HEARTBEAT_WAIT_MAX, settled).await {
             registered = updated;
         }
         Ok(BrokerState::of(&registered, &heartbeat))
@@ -187,11 +187,13 @@ impl LifecycleService {
         let id = node(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         self.writer.write(WriteClass::BrokerLifecycle, |image| shut_down(image, id, epoch)).await?;
-        let leads_nothing = |image: &MetadataImage| if leads(image, id) { None } else { Some(()) };
-        match self.wait_for_image(LEADERSHIP_MOVED_WITHIN, leads_nothing).await {
+
+        let leads_nothing = |image: &MetadataImage| if leads_any_partition(image, id) { None } else { Some(()) };
+        match self.wait_for_image(CONTROLLED_SHUTDOWN_WAIT_MAX, leads_nothing).await {
             Err(KafkaError::RequestTimedOut) | Ok(()) => {}
             Err(error) => return Err(error),
         }
+
         let image = self.log.image();
         let remaining = led_by(&image, id).filter_map(|place| {
             let name = image.topics().name(place.topic_id)?;
@@ -212,19 +214,21 @@ impl LifecycleService {
         self.heartbeat_tracker.lock().record(id, epoch, Instant::now());
     }
 
-    /// Ends the sessions of brokers that sent no heartbeat for `session`. A broker that is unfenced in the log has a
-    /// session from the moment when this controller becomes active. Runs until it is dropped, or the log has stopped.
-    pub(super) async fn watch(&self, session: Duration) {
+    /// Ends the sessions of brokers that sent no heartbeat for `session_timeout`. A broker that is unfenced in the log
+    /// has a session from the moment when this controller becomes active. Runs until it is dropped, or the log has
+    /// stopped.
+    pub(super) async fn watch(&self, session_timeout: Duration) {
         while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.wait_for_leadership(None).await {
-            match active {
-                true => self.end_sessions(epoch, session),
-                false => *self.heartbeat_tracker.lock() = HeartbeatTracker::default(),
+            if active {
+                self.end_sessions(epoch, session_timeout);
+            } else {
+                *self.heartbeat_tracker.lock() = HeartbeatTracker::default();
             }
             tokio::time::sleep(SESSION_CHECK_INTERVAL).await;
         }
     }
 
-    fn end_sessions(&self, epoch: KRaftLeaderEpoch, session: Duration) {
+    fn end_sessions(&self, epoch: KRaftLeaderEpoch, session_timeout: Duration) {
         let image = self.log.image();
         // A fenced broker in KRaft mode may still be running. Its session is tracked too, because it can go back to
         // ZooKeeper mode only once that session has expired.
@@ -233,11 +237,12 @@ impl LifecycleService {
             sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)
         };
         let expected = image.cluster().brokers().filter(|(_, broker)| may_be_running(broker)).map(|(id, _)| id);
-        let ended = self.heartbeat_tracker.lock().take_expired(epoch, expected, session, Instant::now());
+
+        let ended = self.heartbeat_tracker.lock().take_expired(epoch, expected, session_timeout, Instant::now());
         for id in ended {
             // A fenced broker has shut down cleanly, or was never unfenced.
             if image.cluster().broker(id).is_some_and(|broker| !broker.fenced) {
-                tracing::warn!(broker = %id, "no heartbeat for {} ms: the broker's session has expired", session.as_millis());
+                tracing::warn!(broker = %id, "no heartbeat for {} ms: the broker's session has expired", session_timeout.as_millis());
             }
             self.migration.note_session_ended(id);
         }
@@ -276,7 +281,7 @@ fn is_heartbeat_settled(
         Some(ShutdownProgress::MayStop) => registered.fenced,
         // The next heartbeat follows soon after the first response, and finds that the broker leads no partitions.
         Some(ShutdownProgress::MovingLeaders) => {
-            registered.fenced || registered.in_controlled_shutdown && !leads(image, id)
+            registered.fenced || (registered.in_controlled_shutdown && !leads_any_partition(image, id))
         }
         Some(ShutdownProgress::LeadsNothing(_)) => true,
         None => {
@@ -286,7 +291,7 @@ fn is_heartbeat_settled(
     }
 }
 
-fn leads(image: &MetadataImage, id: NodeId) -> bool {
+fn leads_any_partition(image: &MetadataImage, id: NodeId) -> bool {
     image.topics().tally().leader_count(id) > 0
 }
 
@@ -299,12 +304,14 @@ fn convert_registration(request: &BrokerRegistrationRequest) -> Result<Registrat
             port: listener.port,
             security_protocol: listener.security_protocol,
         };
-        // Brokers exit if they write a snapshot with a protocol that they don't know (`SecurityProtocol`).
+        // Kafka's `SecurityProtocol` has the ids 0 to 3. Brokers exit if they have to write a snapshot with another
+        // one.
         let is_known = (0..=3).contains(&listener.security_protocol);
         if !is_known || listeners.insert(listener.name.to_string(), endpoint).is_some() {
             return Err(KafkaError::InvalidRegistration);
         }
     }
+
     let mut features = BTreeMap::new();
     for feature in &request.features {
         let range = FeatureRange { min: feature.min_supported_version, max: feature.max_supported_version };
@@ -312,6 +319,7 @@ fn convert_registration(request: &BrokerRegistrationRequest) -> Result<Registrat
             return Err(KafkaError::InvalidRegistration);
         }
     }
+
     Ok(RegistrationRequest {
         id: node(request.broker_id),
         incarnation_id: IncarnationId(from_kafka(request.incarnation_id)),

@@ -110,11 +110,12 @@ pub struct ServeOptions {
     /// The brokers whose topic ids were never compared with the log's. While they have replicas, they are not registered
     /// in KRaft mode.
     pub uncompared: CurrentBrokers,
-    /// The brokers whose listeners don't answer as before their restart. Rebalancing gives them no partition.
+    /// The brokers whose listeners no longer answer as they did before the restart. Rebalancing gives them no
+    /// partition.
     pub unreachable: CurrentBrokers,
     /// The oldest release among the brokers on ZooKeeper. It decides whether those in KRaft mode need the Java agent.
     pub oldest_release: OldestRelease,
-    /// Is notified of every response and refusal that a client gets.
+    /// The observer that is notified of every response and refusal that a client gets.
     pub answer_observer: Arc<dyn AnswerObserver>,
 }
 
@@ -143,8 +144,8 @@ pub struct RelayListener {
     /// brokers check passwords.
     pub security: ListenerSecurity,
     /// Whether clients authenticate with mTLS. Then nothing can be relayed to a broker, which would have to see their
-    /// certificates: the controller answers what is a controller's business, and closes the connection of any client
-    /// that asks for something else, so that it asks a broker.
+    /// certificates. The controller then answers only the requests that are meant for a controller. On any other
+    /// request it closes the connection, so that the client turns to a broker.
     pub uses_mtls: bool,
 }
 
@@ -167,7 +168,7 @@ pub struct BrokerService {
     log: Arc<dyn MetadataLog>,
     options: ServeOptions,
     admission: Arc<BrokerAdmission>,
-    observing: ObserverService,
+    observers: ObserverService,
     lifecycle: LifecycleService,
     partitions: PartitionService,
     admin: AdminService,
@@ -194,10 +195,10 @@ impl BrokerService {
             in_zookeeper,
             options.oldest_release.clone(),
         ));
-        let observing = ObserverService::new(Arc::clone(&log), Arc::clone(&admission), &options);
+        let observers = ObserverService::new(Arc::clone(&log), Arc::clone(&admission), &options);
         let log: Arc<dyn MetadataLog> = log;
         Self {
-            observing,
+            observers,
             lifecycle: LifecycleService::new(
                 Arc::clone(&log),
                 migration.clone(),
@@ -238,13 +239,15 @@ impl BrokerService {
         tokio::select! {
             _ = brokers => {}
             () = self.admin.sweep_expired_tokens() => {}
-            () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent, &self.options.unreachable) => {}
-            () = self.partitions.follow_disks(&self.options.deliveries) => {}
+            () = self.partitions.balance_leaders(admin.leader_balance_every, admin.leader_imbalance_percent, &self.options.unreachable) => {}
+            () = self.partitions.track_failed_directories(&self.options.deliveries) => {}
             () = self.trigger_discovery() => {}
             () = self.keep_listed() => {}
         }
     }
 
+    /// Keeps this controller listed among the brokers in the log, as [`list_controller`] decides. Runs until it is
+    /// dropped.
     async fn keep_listed(&self) {
         let relays = self.options.relay_endpoints.as_ref().map(RelayEndpoints::endpoints).unwrap_or_default();
         let decide = |image: &_| list_controller(image, self.options.node_id, &relays);
@@ -264,7 +267,9 @@ impl BrokerService {
         let Some(relays) = &self.options.relay_endpoints else { return std::future::pending().await };
         let Self { log, writer, discoveries, .. } = self;
         let ServeOptions { node_id, deliveries, left_out, .. } = &self.options;
-        DiscoveryTrigger { own: *node_id, log, writer, relays, deliveries, discoveries, left_out }.watch().await;
+        DiscoveryTrigger { controller_id: *node_id, log, writer, relays, deliveries, discoveries, left_out }
+            .watch()
+            .await;
     }
 
     /// Deletes the topics that were created for the proof, before the brokers get their own controller back. If that
@@ -287,8 +292,8 @@ impl BrokerService {
         self.lifecycle.unregister(id).await.map(drop)
     }
 
-    /// What each live broker in ZooKeeper mode has proved to this controller, which must be the leader, because others
-    /// see nothing. `None` before everything is copied, and while it is unknown which brokers are alive.
+    /// What each live broker in ZooKeeper mode has proved to this controller. Only the leader collects such evidence.
+    /// `None` before everything is copied, and while it is unknown which brokers are alive.
     pub fn evidence(&self) -> Option<BTreeMap<NodeId, BrokerEvidence>> {
         let image = self.log.image();
         if image.zk_migration_state() != ZkMigrationState::Migration {
@@ -297,6 +302,7 @@ impl BrokerService {
         let alive = self.migration.watch_live_brokers().borrow().clone()?;
         let mut deliveries = self.options.deliveries.snapshot();
         let left_out = (self.options.left_out)();
+
         let mut evidence_for = |id: NodeId, presence: &BrokerPresence| {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
             let Some(broker) = broker else { return BrokerEvidence::default() };
@@ -328,24 +334,24 @@ impl BrokerService {
         request: &Request,
         version: i16,
     ) -> Result<Response, KafkaError> {
-        if permission::required_cluster_operation(request)
-            .is_some_and(|operation| !self.admin.authorize(caller, AclAction::on_cluster(operation)))
+        if let Some(operation) = permission::required_cluster_operation(request)
+            && !self.admin.authorize(caller, AclAction::on_cluster(operation))
         {
             return Err(self.report_unauthorized(caller, request, version));
         }
 
-        let Self { observing, lifecycle, partitions, admin, .. } = self;
+        let Self { observers, lifecycle, partitions, admin, .. } = self;
         let response = match request {
             Request::ApiVersions(_) => {
                 Response::ApiVersions(api_versions(&self.log.image(), self.options.migration_enable, version))
             }
-            Request::Fetch(request) => Response::Fetch(observing.fetch(request, version).await),
-            Request::FetchSnapshot(request) => Response::FetchSnapshot(observing.fetch_snapshot(request).await),
+            Request::Fetch(request) => Response::Fetch(observers.fetch(request, version).await),
+            Request::FetchSnapshot(request) => Response::FetchSnapshot(observers.fetch_snapshot(request).await),
             Request::DescribeQuorum(request) => {
-                Response::DescribeQuorum(observing.describe_quorum(request, version).await)
+                Response::DescribeQuorum(observers.describe_quorum(request, version).await)
             }
             Request::DescribeCluster(request) => {
-                let mut answer = observing.describe_cluster(request, version).await;
+                let mut answer = observers.describe_cluster(request, version).await;
                 if request.include_cluster_authorized_operations && answer.error_code == 0 {
                     answer.cluster_authorized_operations = admin.operations_on_cluster(caller);
                 }

@@ -10,9 +10,9 @@
 //! example because the active controller dies, it mistakes a part of the log for all of it. Hence two rules:
 //!
 //! - A response that does not reach the end of the log reports an unknown high watermark. The broker then waits.
-//! - A broker's first snapshot reaches at least to where the log ended when the broker began to fetch. The broker takes
-//!   a snapshot's end for a high watermark, whatever any response says, and by that offset the log had the topic of
-//!   every replica on the broker's disks.
+//! - A broker's first snapshot reaches at least to where the log ended when the broker began to fetch. This is needed
+//!   because the broker treats a snapshot's end as the high watermark, whatever any response says. It is enough because
+//!   by that offset the log had the topic of every replica on the broker's disks.
 //!
 //! For the same reason a broker gets nothing during a migration until it is registered in KRaft mode:
 //! [`super::admission`].
@@ -42,9 +42,12 @@ use tokio::time::{Instant, timeout_at};
 use super::admission::BrokerAdmission;
 use super::{AdvertisedVoters, ServeOptions, now};
 
-/// The code for brokers in DescribeCluster (`EndpointType`).
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+/// The codes for brokers and for controllers in DescribeCluster (`EndpointType`).
+const ENDPOINT_TYPE_BROKERS: i8 = 1;
+const ENDPOINT_TYPE_CONTROLLERS: i8 = 2;
+
+/// From this version on, a Fetch names topics by their ids instead of their names.
+const FIRST_FETCH_VERSION_WITH_TOPIC_IDS: i16 = 13;
 
 /// Kafka's fixed id of the metadata topic.
 const TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
@@ -64,7 +67,9 @@ const OBSERVER_SESSION_TIMEOUT: Duration = Duration::from_secs(300);
 #[derive(Debug, Clone, Copy)]
 struct ObserverState {
     end_offset: Offset,
+    /// The time of the last fetch by the monotonic clock, to expire the observer.
     fetched: Instant,
+    /// The time of the last fetch by the wall clock, for DescribeQuorum.
     fetched_at: TimestampMs,
     caught_up_at: Option<TimestampMs>,
 }
@@ -79,7 +84,7 @@ struct CatchUpStart {
 pub(super) struct ObserverService {
     log: Arc<dyn ObservedLog>,
     admission: Arc<BrokerAdmission>,
-    own: NodeId,
+    controller_id: NodeId,
     cluster_id: String,
     advertised: AdvertisedVoters,
     observers: Mutex<BTreeMap<NodeId, ObserverState>>,
@@ -96,7 +101,7 @@ impl ObserverService {
         Self {
             log,
             admission,
-            own: node_id,
+            controller_id: node_id,
             cluster_id,
             advertised,
             observers: Mutex::default(),
@@ -108,9 +113,9 @@ impl ObserverService {
     async fn check_leads(&self) -> Result<LeaderAndEpoch, FetchRefusal> {
         let stopped = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
         let leadership = self.log.wait_for_leadership(None).await.unwrap_or(stopped);
-        if !leadership.active || leadership.leader != Some(self.own) {
+        if !leadership.active || leadership.leader != Some(self.controller_id) {
             // A controller that was elected but is not active yet is not reported as leader.
-            let leader = leadership.leader.filter(|leader| *leader != self.own);
+            let leader = leadership.leader.filter(|leader| *leader != self.controller_id);
             return Err((KafkaError::NotLeaderOrFollower, LeaderAndEpoch { leader, ..leadership }));
         }
         Ok(leadership)
@@ -137,14 +142,16 @@ impl ObserverService {
         }
         let replica = replica_of(request, version);
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
-        let Some(asked) = only_partition(request, version) else {
+        let Some(requested) = only_partition(request, version) else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let (data, leader) = self.fetch_partition(asked, replica, Instant::now() + wait).await;
+
+        let (data, leader) = self.fetch_partition(requested, replica, Instant::now() + wait).await;
         let topic = fetch_response::FetchableTopicResponse::default().with_partitions(vec![data]);
-        let topic = match version >= 13 {
-            true => topic.with_topic_id(to_kafka(TOPIC_ID)),
-            false => topic.with_topic(topic_name(METADATA_TOPIC)),
+        let topic = if version >= FIRST_FETCH_VERSION_WITH_TOPIC_IDS {
+            topic.with_topic_id(to_kafka(TOPIC_ID))
+        } else {
+            topic.with_topic(topic_name(METADATA_TOPIC))
         };
         let endpoints = if version >= 16 { self.endpoint_of(leader) } else { Vec::new() };
         response.with_responses(vec![topic]).with_node_endpoints(endpoints)
@@ -163,12 +170,14 @@ impl ObserverService {
     /// The partition's part of the response, and the leader.
     async fn fetch_partition(
         &self,
-        asked: &FetchPartition,
+        requested: &FetchPartition,
         replica: NodeId,
-        until: Instant,
+        deadline: Instant,
     ) -> (fetch_response::PartitionData, Option<NodeId>) {
-        let follower =
-            FollowerEnd { offset: Offset(asked.fetch_offset), epoch: KRaftLeaderEpoch(asked.last_fetched_epoch) };
+        let follower = FollowerEnd {
+            offset: Offset(requested.fetch_offset),
+            epoch: KRaftLeaderEpoch(requested.last_fetched_epoch),
+        };
         let data =
             fetch_response::PartitionData::default().with_high_watermark(-1).with_records(Some(Default::default()));
         let with_leader_info = |data: fetch_response::PartitionData, leadership: LeaderAndEpoch| {
@@ -181,7 +190,7 @@ impl ObserverService {
             with_leader_info(data.clone().with_error_code(error.code()), leadership)
         };
 
-        let checked = self.check_leader_epoch(asked.current_leader_epoch).await;
+        let checked = self.check_leader_epoch(requested.current_leader_epoch).await;
         if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
             let has_a_log =
                 follower.offset > Offset::ZERO || matches!(checked, Err((KafkaError::UnknownLeaderEpoch, _)));
@@ -192,10 +201,11 @@ impl ObserverService {
             Err(refusal) => return refused(refusal),
         };
 
+        // A broker that may not read the log yet gets an empty response, unless it is admitted during this fetch.
         let mut seen = Offset::ZERO;
         while !self.admission.may_fetch(&self.log.image(), replica) {
-            match timeout_at(until, self.log.wait_for_commit(seen)).await {
-                Ok(Ok(end_offset)) if Instant::now() < until => seen = end_offset,
+            match timeout_at(deadline, self.log.wait_for_commit(seen)).await {
+                Ok(Ok(end_offset)) if Instant::now() < deadline => seen = end_offset,
                 _ => return with_leader_info(data, leadership),
             }
         }
@@ -203,7 +213,7 @@ impl ObserverService {
         let fetched = loop {
             match self.log.fetch(follower, BYTES_MAX).await {
                 Ok(FetchOutcome::Batches { bytes, high_watermark, .. })
-                    if bytes.is_empty() && Instant::now() < until =>
+                    if bytes.is_empty() && Instant::now() < deadline =>
                 {
                     self.note_fetch(replica, follower.offset, high_watermark);
                     let next_change = async {
@@ -213,15 +223,15 @@ impl ObserverService {
                         }
                     };
                     // Whether or not the wait timed out, the next iteration fetches again.
-                    let _ = timeout_at(until, next_change).await;
-                    if let Err(refusal) = self.check_leader_epoch(asked.current_leader_epoch).await {
+                    let _ = timeout_at(deadline, next_change).await;
+                    if let Err(refusal) = self.check_leader_epoch(requested.current_leader_epoch).await {
                         return refused(refusal);
                     }
                 }
                 Ok(FetchOutcome::Snapshot(id))
                     if id.end_offset < self.catch_up_start_offset(replica, leadership.epoch) =>
                 {
-                    match timeout_at(until, self.log.renew_snapshot()).await {
+                    match timeout_at(deadline, self.log.renew_snapshot()).await {
                         Ok(Ok(())) => {}
                         Ok(Err(error)) => {
                             tracing::error!(%error, observer = %replica, "an observer needs a newer snapshot, but there is none yet");
@@ -267,13 +277,13 @@ impl ObserverService {
     /// the broker keeps fetching until a snapshot reaches it.
     fn catch_up_start_offset(&self, replica: NodeId, epoch: KRaftLeaderEpoch) -> Offset {
         let fresh_start = CatchUpStart { epoch, end_offset: self.log.extent().end_offset };
-        let mut beginnings = self.catch_up_starts.lock();
-        let beginning = beginnings.entry(replica).or_insert(fresh_start);
-        if beginning.epoch != epoch {
+        let mut starts = self.catch_up_starts.lock();
+        let start = starts.entry(replica).or_insert(fresh_start);
+        if start.epoch != epoch {
             // Another controller has led since, and the broker may have got further.
-            *beginning = fresh_start;
+            *start = fresh_start;
         }
-        beginning.end_offset
+        start.end_offset
     }
 
     /// Records that a broker has fetched from `end_offset`, which is within the log, so it needs no snapshot.
@@ -282,6 +292,7 @@ impl ObserverService {
             return;
         }
         self.catch_up_starts.lock().remove(&replica);
+
         let now = Instant::now();
         let timestamp = super::now();
         let mut observers = self.observers.lock();
@@ -299,24 +310,24 @@ impl ObserverService {
         let [topic] = &request.topics[..] else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let asked = match &topic.partitions[..] {
-            [asked] if asked.partition == 0 && topic.name.as_str() == METADATA_TOPIC => asked,
+        let requested = match &topic.partitions[..] {
+            [requested] if requested.partition == 0 && topic.name.as_str() == METADATA_TOPIC => requested,
             _ => return response.with_error_code(KafkaError::UnknownTopicOrPartition.code()),
         };
 
         let id = SnapshotId {
-            end_offset: Offset(asked.snapshot_id.end_offset),
-            epoch: KRaftLeaderEpoch(asked.snapshot_id.epoch),
+            end_offset: Offset(requested.snapshot_id.end_offset),
+            epoch: KRaftLeaderEpoch(requested.snapshot_id.epoch),
         };
         let data = fetch_snapshot_response::PartitionSnapshot::default()
             .with_snapshot_id(
                 fetch_snapshot_response::SnapshotId::default().with_end_offset(id.end_offset.0).with_epoch(id.epoch.0),
             )
-            .with_position(asked.position);
+            .with_position(requested.position);
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, BYTES_MAX);
-        let (data, leadership) = match self.check_leader_epoch(asked.current_leader_epoch).await {
+        let (data, leadership) = match self.check_leader_epoch(requested.current_leader_epoch).await {
             Err((error, leadership)) => (data.with_error_code(error.code()), leadership),
-            Ok(leadership) => match self.read_snapshot_piece(id, asked.position, bytes_max).await {
+            Ok(leadership) => match self.read_snapshot_piece(id, requested.position, bytes_max).await {
                 Ok(SnapshotPiece { size, bytes }) => {
                     (data.with_size(i64::try_from(size).unwrap_or(i64::MAX)).with_unaligned_records(bytes), leadership)
                 }
@@ -372,21 +383,21 @@ impl ObserverService {
                 .with_leader_id(broker(leadership.leader.unwrap_or(NodeId::NONE)))
                 .with_leader_epoch(leadership.epoch.0)
                 .with_high_watermark(-1),
-            Ok(leads) => {
+            Ok(leadership) => {
                 let high_watermark = self.log.extent().end_offset;
-                data.with_leader_id(broker(self.own))
-                    .with_leader_epoch(leads.epoch.0)
+                data.with_leader_id(broker(self.controller_id))
+                    .with_leader_epoch(leadership.epoch.0)
                     .with_high_watermark(high_watermark.0)
                     .with_current_voters(self.voters(high_watermark, version))
                     .with_observers(self.described_observers())
             }
         };
 
-        let nodes = self.advertised.iter().map(|(id, at)| {
+        let nodes = self.advertised.iter().map(|(id, address)| {
             let listener = describe_quorum_response::Listener::default()
-                .with_name(text(&at.listener))
-                .with_host(text(&at.host))
-                .with_port(at.port);
+                .with_name(text(&address.listener))
+                .with_host(text(&address.host))
+                .with_port(address.port);
             describe_quorum_response::Node::default().with_node_id(broker(*id)).with_listeners(vec![listener])
         });
         let nodes = if version >= 2 { nodes.collect() } else { Vec::new() };
@@ -404,29 +415,30 @@ impl ObserverService {
     ) -> DescribeClusterResponse {
         let response = DescribeClusterResponse::default();
         let refused = match request.endpoint_type {
-            CONTROLLERS => None,
+            ENDPOINT_TYPE_CONTROLLERS => None,
             _ if version == 0 => Some(KafkaError::InvalidRequest),
-            BROKERS => Some(KafkaError::MismatchedEndpointType),
+            ENDPOINT_TYPE_BROKERS => Some(KafkaError::MismatchedEndpointType),
             _ => Some(KafkaError::UnsupportedEndpointType),
         };
         if let Some(error) = refused {
             let why = "this is a controller: ask a broker about brokers";
             return response.with_error_code(error.code()).with_error_message(Some(text(why)));
         }
+
         let leader = match self.check_leads().await {
-            Ok(_) => Some(self.own),
+            Ok(_) => Some(self.controller_id),
             Err((_, leadership)) => leadership.leader,
         };
-        let controllers = self.advertised.iter().map(|(id, at)| {
+        let controllers = self.advertised.iter().map(|(id, address)| {
             DescribeClusterBroker::default()
                 .with_broker_id(broker(*id))
-                .with_host(text(&at.host))
-                .with_port(i32::from(at.port))
+                .with_host(text(&address.host))
+                .with_port(i32::from(address.port))
                 .with_rack(None)
         });
         response
             .with_error_message(None)
-            .with_endpoint_type(CONTROLLERS)
+            .with_endpoint_type(ENDPOINT_TYPE_CONTROLLERS)
             .with_cluster_id(text(&self.cluster_id))
             .with_controller_id(broker(leader.unwrap_or(NodeId::NONE)))
             .with_brokers(controllers.collect())
@@ -438,7 +450,7 @@ impl ObserverService {
         voters
             .iter()
             .map(|member| {
-                let end = if member.id == self.own { Some(high_watermark) } else { member.end_offset };
+                let end = if member.id == self.controller_id { Some(high_watermark) } else { member.end_offset };
                 let last_fetch_at = member
                     .since_last_message
                     .map(|silent| timestamp.0 - i64::try_from(silent.as_millis()).unwrap_or(i64::MAX));
@@ -467,7 +479,7 @@ impl ObserverService {
                     .with_replica_id(broker(*id))
                     .with_log_end_offset(observer.end_offset.0)
                     .with_last_fetch_timestamp(observer.fetched_at.0)
-                    .with_last_caught_up_timestamp(observer.caught_up_at.map_or(-1, |at| at.0))
+                    .with_last_caught_up_timestamp(observer.caught_up_at.map_or(-1, |timestamp| timestamp.0))
             })
             .collect()
     }
@@ -476,12 +488,13 @@ impl ObserverService {
 /// The only partition in a Fetch; `None` if the request contains anything else.
 fn only_partition(request: &FetchRequest, version: i16) -> Option<&FetchPartition> {
     let [topic] = &request.topics[..] else { return None };
-    let is_metadata_topic = match version >= 13 {
-        true => topic.topic_id == to_kafka(TOPIC_ID),
-        false => topic.topic.as_str() == METADATA_TOPIC,
+    let is_metadata_topic = if version >= FIRST_FETCH_VERSION_WITH_TOPIC_IDS {
+        topic.topic_id == to_kafka(TOPIC_ID)
+    } else {
+        topic.topic.as_str() == METADATA_TOPIC
     };
     match &topic.partitions[..] {
-        [asked] if is_metadata_topic && asked.partition == 0 => Some(asked),
+        [requested] if is_metadata_topic && requested.partition == 0 => Some(requested),
         _ => None,
     }
 }

@@ -12,7 +12,7 @@ use decisions::elections::{ClusterFitness, ElectionScanner, alive_in_zookeeper, 
 use decisions::failed_directories::follow_offline_replicas;
 use decisions::{ControllerResult, alter_partition, producer_ids};
 use kafka_common::KafkaError;
-use kafka_protocol::messages::alter_partition_request::PartitionData as Asked;
+use kafka_protocol::messages::alter_partition_request::PartitionData as RequestedIsrChange;
 use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
@@ -36,13 +36,13 @@ use crate::channel::{DeliveryMonitor, DeliveryState};
 use crate::write::MetadataWriter;
 
 /// The pause after an election that was refused.
-const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+const ELECTION_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How often to check whether an already fenced broker has stopped, because that writes no record.
-const RUNS_CHECKED_EVERY: Duration = Duration::from_millis(500);
+const ENDED_RUN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often the brokers' answers are checked for failed log directories.
-const DISKS_CHECKED_EVERY: Duration = Duration::from_millis(250);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The brokers in `/brokers/ids`; `None` while that can't be read.
 type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
@@ -72,6 +72,14 @@ impl Default for UncleanElections {
     fn default() -> Self {
         Self { by_default: false, check_interval: Duration::from_secs(300) }
     }
+}
+
+/// The result of one round of elections.
+struct ElectionRound {
+    /// The number of partitions whose leader or ISR was changed.
+    changed: usize,
+    /// Whether a broker in ZooKeeper mode is down, but not fenced yet.
+    awaits_fencing: bool,
 }
 
 /// Answers requests about partitions.
@@ -152,17 +160,17 @@ impl PartitionService {
                 elections.get_mut().reconsider_leaderless();
             }
             let image = self.log.image();
-            // Changes from here on count as new.
+            // The elections below take the current brokers into account, so only later changes have to end the wait.
             zk_presence.mark_unchanged();
             let ended = self.migration.ended_broker_runs(&image);
-            let next_check_in = match leadership.active {
-                true => self.elect(leadership.epoch, &elections).await,
-                false => {
-                    // A follower must not keep an old image in memory.
-                    elections = Mutex::default();
-                    Some(self.unclean.check_interval)
-                }
+            let next_check_in = if leadership.active {
+                self.elect(leadership.epoch, &elections).await
+            } else {
+                // A follower must not keep an old image in memory.
+                elections = Mutex::default();
+                Some(self.unclean.check_interval)
             };
+
             // More changes may be due than one append can hold.
             let Some(next_check_in) = next_check_in else { continue };
             let next_check_in =
@@ -176,9 +184,9 @@ impl PartitionService {
 
     /// Writes into the log which replicas brokers in ZooKeeper mode report as offline, and which work again. Runs until it
     /// is dropped.
-    pub(super) async fn follow_disks(&self, deliveries: &DeliveryMonitor) {
+    pub(super) async fn track_failed_directories(&self, deliveries: &DeliveryMonitor) {
         loop {
-            tokio::time::sleep(DISKS_CHECKED_EVERY).await;
+            tokio::time::sleep(DISK_CHECK_INTERVAL).await;
             for (id, DeliveryState { offline, .. }) in deliveries.snapshot() {
                 let has_lost_replicas = self.log.image().topics().tally().lost_replicas(id).next().is_some();
                 if offline.partitions.is_empty() && !has_lost_replicas {
@@ -190,18 +198,25 @@ impl PartitionService {
                     let records = follow_offline_replicas(&fitness, self.unclean.by_default, id, &offline);
                     Ok(ControllerResult { answer: !records.is_empty(), records })
                 };
-                match (self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await, offline.partitions.len()) {
-                    (Ok(false), _) => {}
-                    (Ok(true), 0) => tracing::info!(broker = %id, "all replicas of a broker work again"),
-                    (Ok(true), replicas) => tracing::warn!(broker = %id, replicas, "a log directory has failed"),
-                    (Err(error), _) => tracing::debug!(broker = %id, %error, "offline replicas were not written yet"),
+                let has_written = self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await;
+                let replicas = offline.partitions.len();
+                match has_written {
+                    Ok(false) => {}
+                    Ok(true) if replicas == 0 => tracing::info!(broker = %id, "all replicas of a broker work again"),
+                    Ok(true) => tracing::warn!(broker = %id, replicas, "a log directory has failed"),
+                    Err(error) => tracing::debug!(broker = %id, %error, "offline replicas were not written yet"),
                 }
             }
         }
     }
 
     /// Periodically restores preferred leaders where possible, while this controller leads. Runs until it is dropped.
-    pub(super) async fn balance(&self, every: Option<Duration>, imbalance_percent: i32, unreachable: &CurrentBrokers) {
+    pub(super) async fn balance_leaders(
+        &self,
+        every: Option<Duration>,
+        imbalance_percent: i32,
+        unreachable: &CurrentBrokers,
+    ) {
         let Some(every) = every else { return std::future::pending().await };
         loop {
             tokio::time::sleep(every).await;
@@ -231,17 +246,18 @@ impl PartitionService {
             let is_gone = |id, broker: &BrokerRegistration| {
                 broker.is_migrating_zk_broker && !broker.fenced && !alive.contains(&id)
             };
-            let answer = (records.len(), image.cluster().brokers().any(|(id, broker)| is_gone(id, broker)));
+            let awaits_fencing = image.cluster().brokers().any(|(id, broker)| is_gone(id, broker));
+            let answer = ElectionRound { changed: records.len(), awaits_fencing };
             Ok(ControllerResult { records, answer })
         };
         match self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await {
-            Ok((0, awaits_fencing)) => {
+            Ok(ElectionRound { changed: 0, awaits_fencing }) => {
                 if !awaits_fencing {
                     self.migration.note_leaders_elected(epoch);
                 }
                 Some(self.unclean.check_interval)
             }
-            Ok((changed, _)) => {
+            Ok(ElectionRound { changed, .. }) => {
                 tracing::info!(changed, "changed leaders or ISRs because brokers have changed");
                 None
             }
@@ -249,7 +265,7 @@ impl PartitionService {
                 // This is expected before the copy, when there is nothing to elect, and for a moment after it, because
                 // the writer learns a little later than the log that the copy is done.
                 tracing::debug!(%error, "no leaders were elected");
-                Some(REFUSED_PAUSE)
+                Some(ELECTION_RETRY_PAUSE)
             }
         }
     }
@@ -270,7 +286,7 @@ impl PartitionService {
         loop {
             tokio::select! {
                 () = &mut next_check => return Ok(()),
-                () = tokio::time::sleep(RUNS_CHECKED_EVERY), if leadership.active => {}
+                () = tokio::time::sleep(ENDED_RUN_CHECK_INTERVAL), if leadership.active => {}
                 committed = self.log.wait_for_commit(end) => end = committed?,
                 other = self.log.wait_for_leadership(Some(leadership)) => return other.map(drop),
                 changed = zk_presence.changed() => match changed {
@@ -306,9 +322,9 @@ fn convert_isr_changes(
     Ok(all)
 }
 
-fn convert_isr_change(asked: &Asked) -> Result<alter_partition::IsrChange, KafkaError> {
+fn convert_isr_change(asked: &RequestedIsrChange) -> Result<alter_partition::IsrChange, KafkaError> {
     let known = |epoch: i64| if epoch >= 0 { Some(BrokerEpoch(epoch)) } else { None };
-    // Before version 3 it contains only the ids.
+    // Before version 3 the ISR is in `new_isr`, without broker epochs. A request fills only one of the two lists.
     let with_epochs =
         asked.new_isr_with_epochs.iter().map(|member| (node(member.broker_id), known(member.broker_epoch)));
     let isr = asked.new_isr.iter().map(|id| (node(*id), None)).chain(with_epochs).collect();

@@ -26,8 +26,9 @@ use super::{RelayListener, ServeOptions};
 pub(super) struct RegisteredBrokers {
     log: Arc<dyn MetadataLog>,
     listener: String,
-    /// This controller's id, and its address at that listener.
-    own: (NodeId, ListenerEndpoint),
+    controller_id: NodeId,
+    /// This controller's address at that listener.
+    controller_endpoint: ListenerEndpoint,
     security: ChannelSecurity,
     /// `None` at a listener where no login is relayed.
     verified: Option<Arc<VerifiedBrokers>>,
@@ -51,7 +52,8 @@ impl RegisteredBrokers {
         Self {
             log,
             listener,
-            own: (options.node_id, relay.endpoint.clone()),
+            controller_id: options.node_id,
+            controller_endpoint: relay.endpoint.clone(),
             security,
             verified,
             cluster_id: options.cluster_id.clone(),
@@ -63,10 +65,10 @@ impl RegisteredBrokers {
     }
 
     fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a ListenerEndpoint)> {
-        brokers_with_protocol(image, &self.listener, self.own.1.security_protocol)
+        brokers_with_protocol(image, &self.listener, self.controller_endpoint.security_protocol)
     }
 
-    /// An unfenced broker, and its address.
+    /// Picks the next broker to relay to, round-robin, and returns it with its address.
     async fn pick_broker(&self) -> Option<(NodeId, ListenerEndpoint)> {
         let image = self.log.image();
         let mut candidates = self.candidates(&image);
@@ -82,33 +84,33 @@ impl RegisteredBrokers {
 #[async_trait]
 impl RelayTargets for RegisteredBrokers {
     fn own_id(&self) -> NodeId {
-        self.own.0
+        self.controller_id
     }
 
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
-        let (id, at) = self
+        let (id, endpoint) = self
             .pick_broker()
             .await
             .ok_or_else(|| ConnectionError::new("there is no broker that a request could be relayed to"))?;
-        let stream = self.security.connect_for_others(&at).await;
+        let stream = self.security.connect_for_others(&endpoint).await;
         let stream =
             stream.map_err(|why| ConnectionError::new(format!("a request can't be relayed to broker {id}: {why}")))?;
         Ok(UpstreamConnection { id, stream })
     }
 
     async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError> {
-        let (id, at) = self
+        let (id, endpoint) = self
             .pick_broker()
             .await
             .ok_or_else(|| ConnectionError::new("there is no broker whose requests could be looked up"))?;
-        let asked = ask_broker(&at, &self.security, NodeId::NONE, &ApiVersionsRequest::default(), 0).await;
+        let asked = ask_broker(&endpoint, &self.security, NodeId::NONE, &ApiVersionsRequest::default(), 0).await;
         asked.map_err(|why| ConnectionError::new(format!("broker {id} does not say which requests it supports: {why}")))
     }
 
-    fn has_better_broker(&self, than: NodeId) -> bool {
+    fn has_better_broker(&self, current: NodeId) -> bool {
         let image = self.log.image();
         let candidates = self.candidates(&image);
-        !candidates.is_empty() && candidates.iter().all(|(id, _)| *id != than)
+        !candidates.is_empty() && candidates.iter().all(|(id, _)| *id != current)
     }
 
     fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool {
@@ -125,22 +127,22 @@ impl RelayTargets for RegisteredBrokers {
     }
 
     async fn list_brokers(&self) -> Option<MetadataResponse> {
-        let own = self.describe_self().await?;
+        let controller = self.describe_self().await?;
         let image = self.log.image();
         let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
         let entries = running.filter_map(|(id, broker)| {
-            let entry = entry_of(id, broker.endpoints.get(&self.listener)?);
+            let entry = metadata_entry(id, broker.endpoints.get(&self.listener)?);
             Some(entry.with_rack(broker.rack.as_deref().map(text)))
         });
         let response = MetadataResponse::default().with_cluster_id(Some(text(&self.cluster_id)));
-        Some(response.with_controller_id(own.node_id).with_brokers(entries.chain([own]).collect()))
+        Some(response.with_controller_id(controller.node_id).with_brokers(entries.chain([controller]).collect()))
     }
 
     async fn describe_self(&self) -> Option<MetadataResponseBroker> {
-        let leads = self.log.wait_for_leadership(None).await.ok()?.active;
-        let is_listed = leads
+        let is_active = self.log.wait_for_leadership(None).await.ok()?.active;
+        let is_listed = is_active
             && self.log.image().cluster().brokers().any(|(_, broker)| broker.is_migrating_zk_broker && !broker.fenced);
-        if is_listed { Some(entry_of(self.own.0, &self.own.1)) } else { None }
+        if is_listed { Some(metadata_entry(self.controller_id, &self.controller_endpoint)) } else { None }
     }
 
     fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal> {
@@ -150,7 +152,7 @@ impl RelayTargets for RegisteredBrokers {
     }
 }
 
-fn entry_of(id: NodeId, ListenerEndpoint { host, port, .. }: &ListenerEndpoint) -> MetadataResponseBroker {
+fn metadata_entry(id: NodeId, ListenerEndpoint { host, port, .. }: &ListenerEndpoint) -> MetadataResponseBroker {
     MetadataResponseBroker::default().with_node_id(id.0.into()).with_host(text(host)).with_port((*port).into())
 }
 

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 enum VerificationState {
     Pending,
     Verified,
-    Failed { retry_at: Instant, pauses: RetryBackoff },
+    Failed { retry_at: Instant, backoff: RetryBackoff },
 }
 
 type VerificationStates = BTreeMap<(NodeId, IncarnationId), VerificationState>;
@@ -47,6 +47,7 @@ impl VerifiedBrokers {
                 self.start_verification(states, *id, broker);
             }
         });
+
         let brokers_in_state = |states: &VerificationStates, is_wanted: fn(&VerificationState) -> bool| {
             let found =
                 brokers.iter().filter(|(id, broker)| states.get(&(*id, broker.incarnation_id)).is_some_and(is_wanted));
@@ -69,19 +70,21 @@ impl VerifiedBrokers {
             states.insert(key, VerificationState::Verified);
             return;
         }
-        let pauses = match states.get_mut(&key) {
+
+        let backoff = match states.get_mut(&key) {
             None => RetryBackoff::default(),
-            Some(VerificationState::Failed { retry_at, pauses }) if *retry_at <= Instant::now() => {
-                std::mem::take(pauses)
+            Some(VerificationState::Failed { retry_at, backoff }) if *retry_at <= Instant::now() => {
+                std::mem::take(backoff)
             }
             Some(_) => return,
         };
         states.insert(key, VerificationState::Pending);
+
         let endpoint = broker.endpoints.get(&self.inter_broker_listener).cloned();
         let security = self.security.clone();
         let states = self.states.clone();
         tokio::spawn(async move {
-            let state = run_verification(id, endpoint, &security, pauses).await;
+            let state = run_verification(id, endpoint, &security, backoff).await;
             states.send_modify(|states| _ = states.insert(key, state));
         });
     }
@@ -91,15 +94,13 @@ async fn run_verification(
     id: NodeId,
     endpoint: Option<ListenerEndpoint>,
     security: &ChannelSecurity,
-    mut pauses: RetryBackoff,
+    mut backoff: RetryBackoff,
 ) -> VerificationState {
     let outcome = match endpoint {
         Some(endpoint) => verify_broker_id(&endpoint, id, security).await,
         None => Err(ChannelError::Refused("it lacks the listener between brokers".to_owned())),
     };
-    let Err(trouble) = outcome else { return VerificationState::Verified };
-    tracing::warn!(
-        "client logins are not relayed to broker {id}, because its identity could not be verified: {trouble}"
-    );
-    VerificationState::Failed { retry_at: Instant::now() + pauses.pause_after(&trouble), pauses }
+    let Err(error) = outcome else { return VerificationState::Verified };
+    tracing::warn!("client logins are not relayed to broker {id}, because its identity could not be verified: {error}");
+    VerificationState::Failed { retry_at: Instant::now() + backoff.pause_after(&error), backoff }
 }

@@ -241,7 +241,7 @@ pub fn decide(
                 context,
                 resource,
                 ops.collect(),
-                &format!("{resource} now has {}", names(values.keys())),
+                &format!("{resource} now has {}", join_keys(values.keys())),
             )
         }
         MetadataChange::DeleteConfigs { resource, keys } => {
@@ -250,7 +250,7 @@ pub fn decide(
                 context,
                 resource,
                 ops.collect(),
-                &format!("{resource} no longer has {} of its own", names(keys)),
+                &format!("{resource} no longer has {} of its own", join_keys(keys)),
             )
         }
         MetadataChange::SetQuotas { owner, values } => {
@@ -263,7 +263,7 @@ pub fn decide(
         MetadataChange::DeleteQuotas { owner, keys } => {
             let wanted = owner.alteration(keys.iter().map(|key| (key.clone(), None)));
             summarize_single_outcome(quotas::alter(image, &[wanted]), |()| {
-                format!("{owner} no longer has {}", names(keys))
+                format!("{owner} no longer has {}", join_keys(keys))
             })
         }
         MetadataChange::AddAcl(_) | MetadataChange::RemoveAcl(_)
@@ -293,6 +293,7 @@ pub fn decide(
             decide_scram_change(image, &[wanted], &[], format!("{user} no longer has a {mechanism} credential"))
         }
     };
+
     if decided.records.is_empty() && decided.answer.is_ok() {
         decided.answer = Ok("nothing to change: no record was written".to_owned());
     }
@@ -317,23 +318,25 @@ fn decide_config_change(
     context: &ChangeContext<'_>,
     resource: &ConfigTarget,
     ops: Vec<(String, ConfigOp)>,
-    done: &str,
+    summary: &str,
 ) -> ControllerResult<Result<String, ApiError>> {
     let wanted = alter_configs::ConfigAlteration { resource: resource.to_config_resource(), ops, replaces_all: false };
     let AdminOptions { topics, controllers, .. } = context.rules;
-    summarize_single_outcome(alter_configs(context.fitness.image, topics, controllers, &[wanted]), |()| done.to_owned())
+    summarize_single_outcome(alter_configs(context.fitness.image, topics, controllers, &[wanted]), |()| {
+        summary.to_owned()
+    })
 }
 
 fn decide_scram_change(
     image: &MetadataImage,
     deletions: &[credentials::ScramDeletion],
     upsertions: &[credentials::ScramUpsertion],
-    done: String,
+    summary: String,
 ) -> ControllerResult<Result<String, ApiError>> {
     let ControllerResult { records, answer } = credentials::alter(image, deletions, upsertions);
-    summarize_single_outcome(ControllerResult { records, answer: answer.into_values().collect() }, |()| done)
+    summarize_single_outcome(ControllerResult { records, answer: answer.into_values().collect() }, |()| summary)
 }
 
-fn names<'a>(keys: impl IntoIterator<Item = &'a String>) -> String {
+fn join_keys<'a>(keys: impl IntoIterator<Item = &'a String>) -> String {
     keys.into_iter().map(String::as_str).collect::<Vec<_>>().join(", ")
 }

@@ -27,6 +27,8 @@ use crate::zookeeper_store::secret_of;
 const RECHECKED_MAX: usize = 10_000;
 /// How often a znode is compared again before it is reported as changing.
 const RECHECKS_MAX: u32 = 10;
+/// How often the progress of a comparison is reported.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What a comparison shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,28 +61,29 @@ pub async fn compare(
     zookeeper: ComparisonTarget<'_>,
     image: &MetadataImage,
     log_end_offset: i64,
-    showing: ComparisonDetail,
+    detail: ComparisonDetail,
     reporter: &ProgressReporter,
 ) -> Result<VerifyReport, Failure> {
     let store = zookeeper.store;
-    let before = store.read_totals().znodes;
-    let mut comparing = store.compare(image, showing.differences_max);
-    let mut tick = interval(Duration::from_millis(500));
+    let read_before = store.read_totals().znodes;
+    let mut comparing = store.compare(image, detail.differences_max);
+    let mut tick = interval(PROGRESS_INTERVAL);
     let compared = loop {
         tokio::select! {
             compared = &mut comparing => break compared,
             _ = tick.tick() => {
-                reporter.report(store.read_totals().znodes.saturating_sub(before), Some(estimate_znode_count(image)), "znodes");
+                let read_so_far = store.read_totals().znodes.saturating_sub(read_before);
+                reporter.report(read_so_far, Some(estimate_znode_count(image)), "znodes");
             }
         }
     };
 
     let compared = compared.map_err(|error| explain_store_error(error).while_doing("can't compare"))?;
-    let context = context(zookeeper.settings);
+    let context = projection_context(zookeeper.settings);
     let mut report = VerifyReport::of(compared, image, log_end_offset);
     let unrepresentable = ImageProjector::new(image, &context).unrepresentable();
     report.unrepresentable = unrepresentable.iter().map(|lost| format!("{}: {}", lost.entity, lost.reason)).collect();
-    if showing.secrets && !report.differences.is_empty() {
+    if detail.secrets && !report.differences.is_empty() {
         reveal_raw_znode_data(zookeeper.connector, image, context, &mut report).await?;
     }
     Ok(report)
@@ -94,11 +97,11 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
     log: &dyn MetadataLog,
     migration: &MigrationHandle,
     pause: impl Fn() -> F,
-    showing: ComparisonDetail,
+    detail: ComparisonDetail,
     reporter: &ProgressReporter,
 ) -> Result<VerifyReport, Failure> {
     let paused = pause().await?;
-    let everything = ComparisonDetail { differences_max: showing.differences_max.max(RECHECKED_MAX), ..showing };
+    let everything = ComparisonDetail { differences_max: detail.differences_max.max(RECHECKED_MAX), ..detail };
     let log_end = log.image().position().end_offset.0;
     let mut report = compare(zookeeper, &paused.image, log_end, everything, reporter).await?;
 
@@ -124,10 +127,11 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
             }
         }
     }
+
     for path in undecided {
         count_as_changing(&mut report, path);
     }
-    report.differences.truncate(showing.differences_max);
+    report.differences.truncate(detail.differences_max);
     Ok(report)
 }
 
@@ -171,7 +175,8 @@ pub(crate) fn estimate_znode_count(image: &MetadataImage) -> u64 {
     3 * topics + 2 * partitions
 }
 
-pub(crate) fn context(settings: &ZkSettings) -> ProjectionContext {
+/// The context in which an image is projected onto znodes for a comparison or a report, never for a write.
+pub(crate) fn projection_context(settings: &ZkSettings) -> ProjectionContext {
     ProjectionContext {
         // A placeholder. Only `reveal_raw_znode_data` needs the real epoch, and reads it from ZooKeeper.
         zk_epoch: ZkControllerEpoch(0),

@@ -31,6 +31,8 @@ const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 const FINISH_MAX: Duration = Duration::from_secs(10);
 /// How many connections are served at a time; a further client is told to try again later.
 const CONNECTIONS_MAX: usize = 32;
+/// How long to pause after a connection could not be accepted.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Reports the progress of a request. Cheap to clone, and works without a receiver.
 #[derive(Debug, Clone)]
@@ -71,7 +73,7 @@ pub trait ControlHandler: Send + Sync + 'static {
 pub struct ControlServer {
     task: JoinHandle<()>,
     finish: watch::Sender<bool>,
-    _place: BoundSocket,
+    _socket: BoundSocket,
 }
 
 impl ControlServer {
@@ -80,12 +82,12 @@ impl ControlServer {
     /// # Errors
     /// The socket can't be created.
     pub fn start(data_dir: &Path, handler: Arc<dyn ControlHandler>) -> Result<Self, Failure> {
-        let (listener, place) = bind_socket(data_dir)?;
+        let (listener, socket) = bind_socket(data_dir)?;
         let (finish, finishing) = watch::channel(false);
         Ok(Self {
             task: tokio::spawn(accept(listener, handler, AuditLog::of(data_dir), finishing)),
             finish,
-            _place: place,
+            _socket: socket,
         })
     }
 
@@ -123,7 +125,7 @@ async fn accept(
             Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::warn!("the control socket can't accept a connection: {error}");
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
@@ -139,6 +141,8 @@ async fn accept(
             drop(permit);
         });
     }
+
+    // Let the open requests finish.
     while conversations.join_next().await.is_some() {}
 }
 
@@ -158,8 +162,9 @@ async fn serve_connection(stream: UnixStream, handler: &dyn ControlHandler, audi
         Ok(request) => request,
         Err(_) => Err(Failure::failed(format!("no request came within {} s", REQUEST_TIMEOUT.as_secs()))),
     };
+
     let answer = match request {
-        Ok(Some(request)) => match answer(request, handler, audit, &mut reader, &mut writer).await {
+        Ok(Some(request)) => match handle_with_progress(request, handler, audit, &mut reader, &mut writer).await {
             Some(answer) => answer,
             None => return,
         },
@@ -185,8 +190,9 @@ async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<Si
     }
 }
 
-/// The last line of the answer; `None` if the client disconnected before it.
-async fn answer(
+/// Has `handler` carry out a request, and sends its progress to the client meanwhile. Returns the final response, or
+/// `None` if the client has disconnected before it.
+async fn handle_with_progress(
     SignedRequest { operator, request }: SignedRequest<ControlRequest>,
     handler: &dyn ControlHandler,
     audit: &AuditLog,

@@ -31,9 +31,10 @@ impl MetadataCensus {
             ..Self::default()
         };
         for (id, broker) in image.cluster().brokers() {
-            match broker.fenced {
-                true => census.fenced.push(id.0),
-                false => census.active += 1,
+            if broker.fenced {
+                census.fenced.push(id.0);
+            } else {
+                census.active += 1;
             }
             if broker.is_migrating_zk_broker {
                 census.migrating += 1;

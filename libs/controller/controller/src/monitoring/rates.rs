@@ -47,8 +47,18 @@ impl RateWindow {
         if seconds > 0.0 { Some((seconds, first, last)) } else { None }
     }
 
+    /// The records per second that this controller appends; `None` unless it leads.
+    pub(crate) fn append_rate(&self) -> Option<f64> {
+        self.records_per_second(true)
+    }
+
+    /// The records per second that this controller receives from the leader; `None` if it leads itself.
+    pub(crate) fn fetch_rate(&self) -> Option<f64> {
+        self.records_per_second(false)
+    }
+
     /// Records per second added to the log; `None` unless `leads` matches this controller's current role.
-    pub(crate) fn records_per_second(&self, leads: bool) -> Option<f64> {
+    fn records_per_second(&self, leads: bool) -> Option<f64> {
         let (seconds, first, last) = self.span()?;
         if last.leads != leads {
             return None;

@@ -111,16 +111,15 @@ fn millis(duration: Duration) -> f64 {
 impl MetricsReading {
     /// All metrics. Those that are unknown have no values.
     pub fn families(&self) -> Vec<MetricFamily> {
-        let mut families = self.controller();
-        families.extend(self.raft());
+        let mut families = self.controller_metrics();
+        families.extend(self.raft_metrics());
         families.extend(self.zk2kraft_metrics());
         families
     }
 
-    fn controller(&self) -> Vec<MetricFamily> {
-        let number = |count: usize| count as f64;
+    fn controller_metrics(&self) -> Vec<MetricFamily> {
         let counted = |name, help, count: fn(&MetadataCensus) -> usize| {
-            MetricFamily::gauge(name, help, self.census.as_ref().map(|census| number(count(census))))
+            MetricFamily::gauge(name, help, self.census.as_ref().map(|census| count(census) as f64))
         };
         let active_count = Some(f64::from(u8::from(self.is_active)));
         vec![
@@ -180,7 +179,7 @@ impl MetricsReading {
         ]
     }
 
-    fn raft(&self) -> Vec<MetricFamily> {
+    fn raft_metrics(&self) -> Vec<MetricFamily> {
         let id = |id: Option<i32>| Some(f64::from(id.unwrap_or(-1)));
         let end = self.log_end as f64;
         vec![

@@ -19,7 +19,7 @@ pub(crate) struct ScraperTracker(Mutex<BTreeMap<IpAddr, Instant>>);
 
 impl ScraperTracker {
     /// Locks the map, and removes the clients that are no longer expected to scrape again.
-    fn expected(&self, now: Instant) -> MutexGuard<'_, BTreeMap<IpAddr, Instant>> {
+    fn lock_and_expire(&self, now: Instant) -> MutexGuard<'_, BTreeMap<IpAddr, Instant>> {
         let mut behind = self.0.lock();
         behind.retain(|_, scraped| now - *scraped < SCRAPE_EXPECTED_WITHIN);
         behind
@@ -27,17 +27,17 @@ impl ScraperTracker {
 
     /// Records a scrape, and whether its metrics showed that the migration is finalized.
     pub(crate) fn record(&self, client: IpAddr, saw_finalized: bool, now: Instant) {
-        let mut behind = self.expected(now);
+        let mut behind = self.lock_and_expire(now);
         if saw_finalized {
-            behind.remove(&client)
+            behind.remove(&client);
         } else {
-            behind.insert(client, now)
-        };
+            behind.insert(client, now);
+        }
     }
 
     /// How many clients have not seen the finalization, and are expected to scrape again.
     pub(crate) fn behind(&self, now: Instant) -> usize {
-        self.expected(now).len()
+        self.lock_and_expire(now).len()
     }
 }
 

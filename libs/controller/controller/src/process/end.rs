@@ -12,7 +12,7 @@ use crate::report::refusal::explain_stop;
 use crate::rollback::ShutdownReason;
 use crate::takeover_order::StoredOrder;
 
-/// How often to check besides watching the migration's status, because a takeover can end without changing that.
+/// How often the migration's status is checked while it does not change. A takeover can end without any change to it.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a controller has nothing left to do.
@@ -63,6 +63,8 @@ impl Controller {
                     return failure;
                 }
             }
+
+            // Once the migration has ended, `changed` fails at once. Sleep then, so that this loop does not spin.
             let has_ended = matches!(timeout(POLL_INTERVAL, status.changed()).await, Ok(Err(_)));
             if has_ended {
                 tokio::time::sleep(POLL_INTERVAL).await;

@@ -31,7 +31,7 @@ use crate::rollback::{EndingError, ShutdownReason};
 
 /// How long reachable members may take to get the last entries before they are left behind.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
-/// How long it takes at most until followers learn, with the next heartbeats, that the last entries are committed.
+/// How long followers may need to learn from the next heartbeats that the last entries are committed.
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
 
 impl Controller {
@@ -77,6 +77,7 @@ impl Controller {
             self.await_scrapes(reporter).await?;
         }
         wait_until_leading(&*self.log).await?;
+
         let image = self.log.image();
         let quorum = self.log.quorum();
         let HandOverAssessment { mut blockers, mut notes } = assess_hand_over(&HandOverFacts {
@@ -101,11 +102,14 @@ impl Controller {
         };
         let reachable = ids(&reachable);
         let mut left_behind = ids(&away);
-        let uncompared =
-            quorum.members.iter().filter(|member| member.announcement.is_none() || left_behind.contains(&member.id));
-        notes.extend(uncompared.map(|member| member.id).map(|id| {
-            format!("the settings of controller {id} were not compared: check its kafka.properties against the others'")
-        }));
+        for member in &quorum.members {
+            let id = member.id;
+            if member.announcement.is_none() || left_behind.contains(&id) {
+                notes.push(format!(
+                    "the settings of controller {id} were not compared: check its kafka.properties against the others'"
+                ));
+            }
+        }
 
         if !blockers.is_empty() {
             let failure = Failure::blocked("Apache Kafka's controllers can't take over yet, and nothing was changed");

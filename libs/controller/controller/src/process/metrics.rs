@@ -44,11 +44,14 @@ impl Controller {
             matches!(image.zk_migration_state(), ZkMigrationState::Migration | ZkMigrationState::PostMigration);
 
         let leads = quorum.leader == Some(self.data_dir.node_id);
-        let role = match quorum.leader {
-            _ if !quorum.is_voter() => RaftRole::Observer,
-            None => RaftRole::Unattached,
-            Some(_) if leads => RaftRole::Leader,
-            Some(_) => RaftRole::Follower,
+        let role = if !quorum.is_voter() {
+            RaftRole::Observer
+        } else if leads {
+            RaftRole::Leader
+        } else if quorum.leader.is_some() {
+            RaftRole::Follower
+        } else {
+            RaftRole::Unattached
         };
 
         let log_end = image.position().end_offset.0;
@@ -85,8 +88,8 @@ impl Controller {
             epoch: quorum.epoch.0,
             voted_for: quorum.voted_for.map(|id| id.0),
             log_end,
-            append_rate: rates.records_per_second(true),
-            fetch_rate: rates.records_per_second(false),
+            append_rate: rates.append_rate(),
+            fetch_rate: rates.fetch_rate(),
             commit_latency: rates.commit_latency(),
             migration_state: image.zk_migration_state().code(),
             metadata_type: metadata_type.map(MetadataType::code),

@@ -64,6 +64,7 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
     if let Some(holder) = describe_holder(path) {
         return holder;
     }
+
     if error.kind() == ErrorKind::Unavailable {
         let source = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<std::io::Error>());
         let step = match source.map(std::io::Error::kind) {
@@ -72,21 +73,23 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
         };
         return explain_store_error(error).while_doing("the controller can't start").next(step);
     }
+
     let is_corrupt = error.kind() == ErrorKind::Corrupt;
     let failure = explain_store_error(error).while_doing(format!("can't open the data directory {}", path.display()));
     if !is_corrupt {
         return failure.next("check that this is the right directory, and the right file for it");
     }
+
     let failure =
         failure.next_by(OperatorAction::DumpLog(path.to_owned()), "see what is intact (for a snapshot, name its file)");
     // For one of several controllers, the error itself says how to rebuild the directory. Don't suggest a copy then,
     // because an outdated copy must not rejoin the quorum.
-    match of_several {
-        true => failure,
-        false => failure.next(
-            "continue with the newest intact copy, or without one as docs/guides/going-back.md says for lost directories",
-        ),
+    if of_several {
+        return failure;
     }
+    failure.next(
+        "continue with the newest intact copy, or without one as docs/guides/going-back.md says for lost directories",
+    )
 }
 
 /// Refuses a data directory that was rolled back or handed over. `of_several` says whether the quorum has several
@@ -216,8 +219,10 @@ impl Controller {
             peers.ended_logs =
                 run_blocking("the earlier logs could not be listed", move || Ok(find_ended_logs(&path))).await?;
         }
+
         let opened = KraftLog::open(log_options).await;
         let log = opened.map_err(|error| explain_open_failure(error, &data_dir.path, options.peers.is_some()))?;
+
         let recovery = log.recovery();
         for damage in [&recovery.torn_raft_log, &recovery.torn_kafka_log].into_iter().flatten() {
             tracing::info!("{damage}: it was cut off, and nothing that was acknowledged is lost");
@@ -256,8 +261,8 @@ impl Controller {
         }
     }
 
-    /// Stops the controller: what is in flight is given up or settled, another voter is made the leader, the log is synced and closed, and the directory
-    /// is released.
+    /// Stops the controller. It finishes or abandons the work in flight, makes another voter the leader, syncs and
+    /// closes the log, and releases the directory.
     ///
     /// # Errors
     /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
@@ -304,7 +309,7 @@ impl Controller {
         self.store.read_totals().znodes
     }
 
-    /// About how many znodes are read by a walk over everything in the log.
+    /// An estimate of how many znodes correspond to the metadata in the log.
     #[doc(hidden)]
     pub fn znodes_expected(&self) -> u64 {
         estimate_znode_count(&self.log.image())

@@ -80,14 +80,21 @@ impl Controller {
     /// The operator has interrupted the command meanwhile, and does not expect the controllers to stop a minute later.
     pub(super) async fn await_scrapes(&self, reporter: &ProgressReporter) -> Result<(), Failure> {
         let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-        while is_finalized && let behind @ 1.. = self.scrapers.behind(Instant::now()) {
+        if !is_finalized {
+            return Ok(());
+        }
+
+        loop {
+            let behind = self.scrapers.behind(Instant::now());
+            if behind == 0 {
+                return Ok(());
+            }
             reporter.report(0, Some(behind as u64), "scrapes");
             sleep(POLL_INTERVAL).await;
             if reporter.client_has_gone() {
                 return Err(Failure::failed("interrupted before the hand-over began"));
             }
         }
-        Ok(())
     }
 }
 
@@ -144,17 +151,13 @@ impl MonitoringState {
         loop {
             let now = ticks.tick().await;
             let sample = self.controller.rate_sample();
-            self.rates().observe(now.saturating_duration_since(self.started), sample);
+            self.rates.lock().observe(now.saturating_duration_since(self.started), sample);
         }
-    }
-
-    fn rates(&self) -> parking_lot::MutexGuard<'_, RateWindow> {
-        self.rates.lock()
     }
 
     async fn answer(self: Arc<Self>, request: &Request<Incoming>, client: IpAddr) -> Response<Full<Bytes>> {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
+            return text_response(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
         }
         match request.uri().path() {
             "/metrics" => {
@@ -162,7 +165,7 @@ impl MonitoringState {
                 let turn = Arc::clone(&self.reading_turn).lock_owned().await;
                 let reading = tokio::task::spawn_blocking(move || {
                     let _turn = turn;
-                    let rates = self.rates().clone();
+                    let rates = self.rates.lock().clone();
                     let reading = self.controller.read_metrics(&rates);
                     let is_finalized = reading.migration_state == ZkMigrationState::PostMigration.code();
                     self.controller.scrapers.record(client, is_finalized, Instant::now());
@@ -170,7 +173,7 @@ impl MonitoringState {
                 });
                 match reading.await.ok().and_then(|reading| encode_metrics(reading.families()).ok()) {
                     Some(metrics) => response(StatusCode::OK, prometheus_text::CONTENT_TYPE, metrics),
-                    None => text(StatusCode::INTERNAL_SERVER_ERROR, "the metrics can't be written\n"),
+                    None => text_response(StatusCode::INTERNAL_SERVER_ERROR, "the metrics can't be written\n"),
                 }
             }
             "/health" => {
@@ -178,21 +181,21 @@ impl MonitoringState {
                 let status = if health.unfit.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
                 match serde_json::to_string(&health) {
                     Ok(health) => response(status, "application/json", health + "\n"),
-                    Err(_) => text(StatusCode::INTERNAL_SERVER_ERROR, "the health can't be written\n"),
+                    Err(_) => text_response(StatusCode::INTERNAL_SERVER_ERROR, "the health can't be written\n"),
                 }
             }
-            _ => text(StatusCode::NOT_FOUND, "only /metrics and /health are served\n"),
+            _ => text_response(StatusCode::NOT_FOUND, "only /metrics and /health are served\n"),
         }
     }
 }
 
-fn text(status: StatusCode, text: &'static str) -> Response<Full<Bytes>> {
-    response(status, "text/plain; charset=utf-8", text)
+fn text_response(status: StatusCode, body: &'static str) -> Response<Full<Bytes>> {
+    response(status, "text/plain; charset=utf-8", body)
 }
 
-fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(kind));
+    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(content_type));
     response
 }

@@ -63,16 +63,15 @@ pub async fn read_status_on_disk(data_dir: DataDir) -> Result<StatusOnDisk, Fail
 
 /// Why no controller answers for this directory.
 fn explain_silence(path: &Path) -> String {
-    match (describe_holder(path), describe_rollback_seal(path)) {
-        (_, None) if is_handed_over(path) => {
-            "handed over: Apache Kafka's controller continues with this log".to_owned()
-        }
-        (Some(_), _) => {
-            "a process holds this data directory and does not answer: it is starting or stopping".to_owned()
-        }
-        (None, Some(sealed)) => sealed,
-        (None, None) => "no controller answers for this data directory: start it".to_owned(),
+    let is_held = describe_holder(path).is_some();
+    let rollback = describe_rollback_seal(path);
+    if rollback.is_none() && is_handed_over(path) {
+        return "handed over: Apache Kafka's controller continues with this log".to_owned();
     }
+    if is_held {
+        return "a process holds this data directory and does not answer: it is starting or stopping".to_owned();
+    }
+    rollback.unwrap_or_else(|| "no controller answers for this data directory: start it".to_owned())
 }
 
 /// The damage that keeps a log from being read to its end; `None` if only its end is torn, as after a kill.
@@ -149,13 +148,13 @@ fn check_unchanged(before: Position, after: Position) -> Result<(), Failure> {
 
 /// Refuses a directory and a ZooKeeper that belong to different clusters.
 pub(super) async fn check_same_cluster(options: &ControllerOptions, data_dir: &DataDir) -> Result<(), Failure> {
-    let seen = inspect_cluster(options.connector.as_ref()).await?;
-    if seen.cluster_id == data_dir.cluster_id {
+    let summary = inspect_cluster(options.connector.as_ref()).await?;
+    if summary.cluster_id == data_dir.cluster_id {
         return Ok(());
     }
     Err(Failure::failed("the data directory and ZooKeeper belong to different clusters")
         .why(format!("{} belongs to cluster {}", data_dir.path.display(), data_dir.cluster_id))
-        .why(format!("ZooKeeper at {} belongs to cluster {}", seen.connect_string, seen.cluster_id))
+        .why(format!("ZooKeeper at {} belongs to cluster {}", summary.connect_string, summary.cluster_id))
         .next("check which directory and which ZooKeeper you have named"))
 }
 

@@ -25,7 +25,7 @@ use crate::control::ProgressReporter;
 use crate::quorum::{explain_membership_failure, report_quorum, wait_until_active};
 use crate::report::refusal::reasons_of;
 
-/// How long dual-write may take to settle what is in flight, before a comparison gives up.
+/// How long a comparison waits for dual-write to finish the writes that are in flight.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 
 /// How long it may take to bring ZooKeeper in line with the log.
@@ -79,7 +79,8 @@ impl Controller {
     /// Removes a member of the quorum. Returns the new state of the quorum.
     ///
     /// # Errors
-    /// This controller does not lead, it is not a member or the only voter, or it is not known whether it was removed.
+    /// This controller does not lead; `id` is not a member, or is the only voter; or it is not known whether it was
+    /// removed.
     pub async fn remove_voter(&self, id: NodeId) -> Result<QuorumReport, Failure> {
         wait_until_active(&*self.log).await?;
         self.log.remove_voter(id).await.map_err(explain_membership_failure)?;
@@ -135,6 +136,7 @@ impl Controller {
             )
             .next_by(OperatorAction::TakeOver, "wait until they have shown it, or until the takeover is rolled back"));
         }
+
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         let outcome =
             self.end_conditions.accept_during(accepted, self.handle.finalize(options)).await.map_err(|error| {
@@ -148,6 +150,7 @@ impl Controller {
                     .whys(reasons_of(&status))
                     .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
             })?;
+
         match outcome {
             FinalizationOutcome::Done(end) => {
                 Ok(FinalizeReport { end_offset: end.end_offset.0, already: already || options.dry_run, checked: None })
@@ -163,44 +166,40 @@ impl Controller {
                 };
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }
-            FinalizationOutcome::Refused(blockers) => {
-                let restore_warning = self.restore_warning(&self.watch().borrow());
-                let mut steps = Vec::new();
-                if restore_warning.is_some()
-                    || blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::Divergent { .. }))
-                {
-                    steps.extend(list_repair_steps());
-                }
-                if blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::IgnoredRequests(_))) {
-                    steps.push(NextStep::by(
-                        OperatorAction::ShowStatus,
-                        "see what to do with each of the tool's requests",
-                    ));
-                }
-                let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
-                    .whys(restore_warning)
-                    .whys(blockers.iter().map(ToString::to_string))
-                    .with_codes(self.end_conditions.codes())
-                    .next("fix these problems, then run the same command again");
-                Err(steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next))
-            }
+            FinalizationOutcome::Refused(blockers) => Err(self.explain_refused_finalization(&blockers)),
         }
+    }
+
+    fn explain_refused_finalization(&self, blockers: &[FinalizationBlocker]) -> Failure {
+        let restore_warning = self.restore_warning(&self.watch().borrow());
+        let is_divergent = blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::Divergent { .. }));
+
+        let mut steps = Vec::new();
+        if restore_warning.is_some() || is_divergent {
+            steps.extend(list_repair_steps());
+        }
+        if blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::IgnoredRequests(_))) {
+            steps.push(NextStep::by(OperatorAction::ShowStatus, "see what to do with each of the tool's requests"));
+        }
+
+        let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
+            .whys(restore_warning)
+            .whys(blockers.iter().map(ToString::to_string))
+            .with_codes(self.end_conditions.codes())
+            .next("fix these problems, then run the same command again");
+        steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next)
     }
 
     /// Pauses dual-write, and compares every znode with the image that ZooKeeper then holds.
     ///
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed. A difference is not an error.
-    pub async fn verify(
-        &self,
-        showing: ComparisonDetail,
-        reporter: &ProgressReporter,
-    ) -> Result<VerifyReport, Failure> {
+    pub async fn verify(&self, detail: ComparisonDetail, reporter: &ProgressReporter) -> Result<VerifyReport, Failure> {
         wait_until_active(&*self.log).await?;
         let zookeeper =
             ComparisonTarget { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
         let pause = || self.pause_for_comparison();
-        compare_during_dual_write(zookeeper, &*self.log, &self.handle, pause, showing, reporter).await
+        compare_during_dual_write(zookeeper, &*self.log, &self.handle, pause, detail, reporter).await
     }
 
     async fn pause_for_comparison(&self) -> Result<DualWritePause, Failure> {

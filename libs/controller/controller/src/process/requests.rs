@@ -62,9 +62,9 @@ impl ControlHandler for Controller {
             }
             ControlRequest::CallOffHandOver => to_value(self.call_off_hand_over().await?),
             ControlRequest::Verify { differences_max, show_secrets } => {
-                let showing =
+                let detail =
                     ComparisonDetail { differences_max: differences_max.min(DIFFERENCES_MAX), secrets: show_secrets };
-                to_value(self.verify(showing, reporter).await?)
+                to_value(self.verify(detail, reporter).await?)
             }
             ControlRequest::Repair => to_value(self.repair().await?),
             ControlRequest::Rollback { dry_run, election_seconds, despite_brokers } => {

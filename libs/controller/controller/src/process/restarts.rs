@@ -67,8 +67,8 @@ impl Controller {
         let mut report = report_roll_leaving_out(&image, alive, question, &left_out);
         add_uncompared(&mut report, &image, &StoredOrder::uncompared_brokers(&*self.log));
         report.cluster_obstacles.extend(self.list_unserved_brokers(&left_out));
-        let unheard = self.handle.unheard_brokers(&image, present);
-        report.cluster_obstacles.extend(unheard.into_iter().map(RollObstacle::RestartUnseen));
+        let unseen_restarts = self.handle.unheard_brokers(&image, present);
+        report.cluster_obstacles.extend(unseen_restarts.into_iter().map(RollObstacle::RestartUnseen));
         self.add_refused_registrations(&mut report);
         report.cluster_obstacles.extend(self.list_restart_blockers());
 
@@ -143,9 +143,11 @@ impl Controller {
         let RollObservers { restarts, .. } =
             self.observers.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
-        let accepted = self.successor.as_ref().map(|successor| successor.for_brokers.text()).unwrap_or_default();
+
+        // The brokers' new files are derived from `kafka.properties`, and from some lines that only our own file has.
+        let extra_lines = self.successor.as_ref().map(|successor| successor.for_brokers.text()).unwrap_or_default();
         let controller = run_blocking("the controller's configuration was not read", move || {
-            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(diagnostics::MissingFact::new))
+            Ok(kafka_config::load(&path).map(|file| file.text() + &extra_lines).map_err(diagnostics::MissingFact::new))
         });
         Ok(restarts.record_baseline(&self.log.image(), id, controller.await?, self.old_release()).await)
     }
@@ -185,7 +187,8 @@ impl Controller {
         }
 
         let all_at_once = RollQuestion { at_once: brokers.len(), ..question.clone() };
-        let roll = self.assess_roll_among(&all_at_once, present.as_ref().ok().and_then(Option::as_ref)).await?;
+        let live_brokers = present.as_ref().ok().and_then(Option::as_ref);
+        let roll = self.assess_roll_among(&all_at_once, live_brokers).await?;
         // A failure to read the brokers is reported only now, because the assessment above gives a better reason if
         // dual-write is not running.
         present?;
@@ -223,7 +226,8 @@ impl Controller {
             direction: RollDirection::Forward,
             valid_for: Some(valid_for),
         };
-        self.ledger.lock().await.update(|ledger| ledger.grant(&request, false, &self.log.image())).await?;
+        let are_down = false;
+        self.ledger.lock().await.update(|ledger| ledger.grant(&request, are_down, &self.log.image())).await?;
         self.ledger.renew(by)
     }
 
@@ -268,6 +272,7 @@ impl Controller {
         if image.cluster().broker(id).is_none() {
             return Ok(());
         }
+
         let service = self.service().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         service.unregister_broker(id).await.map_err(|error| {
             Failure::failed(format!("it is not known whether broker {id} is retired"))

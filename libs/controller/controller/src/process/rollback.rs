@@ -45,6 +45,7 @@ impl Controller {
         while proof_topic_names(&self.rollback_context.log.image()).next().is_some() && Instant::now() < deadline {
             sleep(PROOF_POLL).await;
         }
+
         // Keep new permits out until the rollback ends, because a broker that starts in KRaft mode afterwards would
         // find no controller.
         let _ledger = self.ledger.lock().await;
@@ -107,7 +108,7 @@ pub async fn roll_back_on_disk(
         {
             return report_finished_rollback(options, data_dir, &seal, order, error).await;
         }
-        Err(error) => return Err(not_opened_alone(error, &data_dir)),
+        Err(error) => return Err(explain_open_failure_for_rollback(error, &data_dir)),
     };
 
     let version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
@@ -115,10 +116,10 @@ pub async fn roll_back_on_disk(
     let quorum = Arc::<dyn QuorumLog>::clone(&log);
     let store = Arc::new(zk_store(connector, &options.settings, quorum, version, options.deletions_share_max));
     let zookeeper = options.connector.describe();
-    let work =
+    let job =
         RollbackJob::new(Arc::clone(&log), store, None, &data_dir, zookeeper, order, options.interceptor.as_ref());
 
-    let result = work.run_without_a_controller().await;
+    let result = job.run_without_a_controller().await;
     log.shutdown().await.map_err(|error| explain_store_error(error).while_doing("the log did not close cleanly"))?;
     match result? {
         Some(report) => Ok(report),
@@ -146,6 +147,7 @@ async fn report_finished_rollback(
         data_dir: Some(data_dir.path.display().to_string()),
         zookeeper: options.connector.describe(),
     };
+
     // Brokers may have given replicas to any controller that has led: see `late_topics`.
     let voters = || seal.voters.iter().copied().map(NodeId).collect();
     let quorum = Arc::new(FixedQuorum::new(data_dir.quorum().identity(), voters()));
@@ -155,15 +157,18 @@ async fn report_finished_rollback(
         role: Arc::<ZkStore>::clone(&store),
         keeper: Arc::new(SealKeeper::new(&data_dir.path, voters())),
     };
-    let work = RollbackJob::at_rest(ports, store, target, order);
-    if work.plan_that_needs_a_controller().await?.is_some() {
+
+    let job = RollbackJob::at_rest(ports, store, target, order);
+    if job.plan_that_needs_a_controller().await?.is_some() {
         // ZooKeeper holds the migration again, perhaps from a backup. Rolling that back takes a controller.
-        return Err(not_opened_alone(not_opened, &data_dir));
+        return Err(explain_open_failure_for_rollback(not_opened, &data_dir));
     }
-    work.run().await
+    job.run().await
 }
 
-fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
+/// Explains why the log could not be opened for a rollback without a running controller. `Invalid` is the error of a
+/// log that belongs to a quorum of several controllers.
+fn explain_open_failure_for_rollback(error: Error, data_dir: &DataDir) -> Failure {
     let is_invalid = error.kind() == ErrorKind::Invalid;
     let failure = explain_open_failure(error, &data_dir.path, false);
     if !is_invalid {

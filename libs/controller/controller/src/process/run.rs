@@ -34,7 +34,7 @@ use crate::startup::inspection::inspect_cluster_if_reachable;
 const ZOOKEEPER_STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The states of a log in which a controller starts without ZooKeeper.
-const WITHOUT_ZOOKEEPER: [ZkMigrationState; 2] = [ZkMigrationState::Migration, ZkMigrationState::PostMigration];
+const STATES_AFTER_COPY: [ZkMigrationState; 2] = [ZkMigrationState::Migration, ZkMigrationState::PostMigration];
 
 /// A controller's file, and what an operator can allow beyond it. By default nothing is allowed.
 #[non_exhaustive]
@@ -79,7 +79,7 @@ impl RunOptions {
     /// # Errors
     /// As [`ControllerConfig::read`].
     pub fn read(file: &Path) -> Result<Self, Failure> {
-        let config = ControllerConfig::read(file).map_err(|error| unusable_file(Some(file), &error))?;
+        let config = ControllerConfig::read(file).map_err(|error| explain_unusable_file(Some(file), &error))?;
         Ok(Self { file: Some(file.to_owned()), ..config.into() })
     }
 
@@ -96,7 +96,7 @@ impl RunOptions {
     }
 }
 
-fn unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
+fn explain_unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
     let name = match file {
         Some(file) => file.display().to_string(),
         None => "the controller's file".to_owned(),
@@ -152,10 +152,12 @@ impl RunningController {
         // A client that requested a rollback still waits for the answer.
         control.finish().await;
         drop(monitoring);
+
         let last = controller.read_status().await;
         let is_handed_over =
             matches!(*controller.rollback_context.outcome.borrow(), Some(Ok(ShutdownReason::HandedOver)));
         let data_dir = controller.data_dir.path.clone();
+
         let mut stopped = controller.stop().await;
         drop(controller);
         if is_handed_over && stopped.is_ok() {
@@ -188,7 +190,7 @@ impl Controller {
             notes,
             cancellation,
         } = config.into();
-        let unusable = |error| unusable_file(file.as_deref(), &error);
+        let unusable = |error| explain_unusable_file(file.as_deref(), &error);
         let options = ControllerOptions::from_config(&config).map_err(unusable)?;
         let options =
             ControllerOptions { unserved_brokers, overrule_zk_governed, accepts_loss, interceptor, ..options };
@@ -215,13 +217,14 @@ impl Controller {
         if let Some(note) = version_note(config.quorum.metadata_version, status.metadata_version.as_deref()) {
             notes(&note);
         }
+
         match start_servers(&config, &controller, &notes).await {
             Ok((control, monitoring)) => {
                 Ok(RunningController { controller, control, monitoring, topics_at_start: cluster.topics })
             }
             Err(failure) => {
-                if let Err(unstopped) = controller.stop().await {
-                    tracing::warn!("{unstopped}");
+                if let Err(stop_failure) = controller.stop().await {
+                    tracing::warn!("{stop_failure}");
                 }
                 Err(failure)
             }
@@ -287,9 +290,9 @@ async fn prepare_data_dir(
 
     if !config.quorum.relays.is_empty() {
         let path = path.clone();
-        if let Some(apart) = run_blocking("the data directory could not be inspected", move || set_aside(&path)).await?
-        {
-            notes(&format!("starting again; the log of the last try is in {}", apart.display()));
+        let old_log = run_blocking("the data directory could not be inspected", move || set_aside(&path)).await?;
+        if let Some(old_log) = old_log {
+            notes(&format!("starting again; the log of the last try is in {}", old_log.display()));
         }
     }
     check_not_ended(path, options.peers.is_some())?;
@@ -338,6 +341,7 @@ fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<
 /// The cluster as found at startup, in ZooKeeper or in the log.
 struct ClusterIdentity {
     cluster_id: String,
+    /// ZooKeeper's address for the operator's note, or a few words that say why ZooKeeper is not used.
     place: String,
     topics: u64,
 }
@@ -356,27 +360,28 @@ async fn inspect_zookeeper(
         Err(_) => {
             let place = options.connector.describe();
             let seconds = ZOOKEEPER_STARTUP_TIMEOUT.as_secs();
-            let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
-            match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, notes).await {
+            let timed_out = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
+            match start_without_zookeeper(data_dir, &STATES_AFTER_COPY, timed_out, notes).await {
                 Ok(identity) => return Ok(identity),
                 Err(_) => inspection.await?,
             }
         }
     };
 
-    let seen = match inspected {
-        Ok(seen) => seen,
+    let summary = match inspected {
+        Ok(summary) => summary,
         // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
         // the quorum.
-        Err(error) => return start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, error.into(), notes).await,
+        Err(error) => return start_without_zookeeper(data_dir, &STATES_AFTER_COPY, error.into(), notes).await,
     };
 
-    facts.zookeeper.alive = seen.alive;
-    facts.zookeeper.ownerless = seen.ownerless;
+    facts.zookeeper.alive = summary.alive;
+    facts.zookeeper.ownerless = summary.ownerless;
     facts.gathered.extend([FactSource::ControllerFile, FactSource::Registrations]);
-    refuse(&check(CheckOccasion::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
-        .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
-    Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.connect_string, topics: seen.topics })
+    let findings = check(CheckOccasion::Launch, &facts);
+    refuse(&findings, &format!("the migration of cluster {} can't start", summary.cluster_id))
+        .map_err(|failure| failure.field("cluster_id", &summary.cluster_id))?;
+    Ok(ClusterIdentity { cluster_id: summary.cluster_id, place: summary.connect_string, topics: summary.topics })
 }
 
 /// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
@@ -404,9 +409,13 @@ async fn start_without_zookeeper(
         Some((log.image.zk_migration_state(), found.cluster_id, log.image.topics().len() as u64))
     });
     let (state, cluster_id, topics) = match read.await {
-        Ok(Some(found)) if states.contains(&found.0) => found,
-        _ => return Err(failure),
+        Ok(Some(found)) => found,
+        Ok(None) | Err(_) => return Err(failure),
     };
+    if !states.contains(&state) {
+        return Err(failure);
+    }
+
     let (why, place) = match state {
         ZkMigrationState::PostMigration => {
             ("the migration is finalized, so ZooKeeper is no longer needed", "no ZooKeeper")

@@ -23,10 +23,10 @@ use tokio::time::Instant;
 use znodes::project::ImageProjector;
 
 use super::Controller;
-use crate::compare::context;
+use crate::compare::projection_context;
 use crate::quorum::{describe_seal, explain_missing_leader, report_quorum};
 use crate::report::health::{IN_DOUBT, ServiceFacts};
-use crate::report::served_brokers::{lacks_if_known, report_served_brokers};
+use crate::report::served_brokers::{list_serving_obstacles, report_served_brokers};
 use crate::report::{add_held_back, report_copy};
 use crate::settings::list_controller_differences;
 use crate::takeover::TakeoverOutcome;
@@ -41,7 +41,7 @@ impl Controller {
             _ => status.store_position?.end_offset,
         };
         let appended_at = self.log.read(first_missing_offset, 1).await.ok()?.first()?.timestamp;
-        Some(age(appended_at, SystemTime::now()))
+        Some(age_ms(appended_at, SystemTime::now()))
     }
 
     /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
@@ -92,7 +92,7 @@ impl Controller {
             },
             decision: status.decision.map(|decision| decision.to_string()),
             warnings: self
-                .with_setting_differences(restore_warning.into_iter().chain(status.warnings.iter().cloned()).collect()),
+                .add_own_warnings(restore_warning.into_iter().chain(status.warnings.iter().cloned()).collect()),
             warning_codes: self.list_warning_codes(&status),
             since_ms: Some(self.chronicle.since_ms()),
             waiting_ms: status.waiting.as_ref().map(|waiting| millis(waiting.since.elapsed())),
@@ -145,16 +145,17 @@ impl Controller {
             on_trial: StoredOrder::is_on_trial(&*self.log),
             waits_for_brokers: self.why_sealed().is_none() && waits_only_for_brokers(&status),
             served: self.served(),
-            unready: unready(&status),
+            unready: report_unready_brokers(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
             controllers: report_controllers(&status),
             quorum: Some(report_quorum(&quorum, end.end_offset.0)),
         };
 
+        // The rest is reported only while this controller knows how much of the log ZooKeeper has.
         if report.lag_records.is_none() {
             return report;
         }
-        let mut unrepresentable = ImageProjector::new(&image, &context(&self.settings)).unrepresentable();
+        let mut unrepresentable = ImageProjector::new(&image, &projection_context(&self.settings)).unrepresentable();
         unrepresentable.extend(self.store.oversized_entities());
         let mut report = report.with_unrepresentable(&unrepresentable);
         add_held_back(&mut report, &self.store.held_back());
@@ -230,7 +231,7 @@ impl Controller {
         if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Vec::new();
         }
-        lacks_if_known(self.served().as_deref(), without)
+        list_serving_obstacles(self.served().as_deref(), without)
     }
 
     /// The settings that differ between this controller and the brokers or the other controllers, as of the last
@@ -268,16 +269,18 @@ impl Controller {
     }
 
     /// Adds to `warnings` the settings that differ, and whatever blocks a restart, the creation of topics or the end of
-    /// a takeover. A difference that is already named is not repeated: during dual-write the driver reports those
-    /// between controllers too.
-    pub(super) fn with_setting_differences(&self, mut warnings: Vec<String>) -> Vec<String> {
+    /// a takeover. A difference that is already in `warnings` is not repeated. That can happen because the driver also
+    /// reports differences between controllers during dual-write.
+    pub(super) fn add_own_warnings(&self, mut warnings: Vec<String>) -> Vec<String> {
         let mut differences = self.setting_differences();
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
         warnings.extend(differences);
+
         if let Some(settings) = &self.settings_check {
             warnings.extend(settings.objections());
         }
         warnings.extend(self.list_restart_blockers().iter().map(ToString::to_string));
+
         if self.log.quorum().leader == Some(self.data_dir.node_id) {
             let blocker = self.handle.deleted_topics().find_creation_blocker();
             warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));
@@ -325,7 +328,7 @@ fn waits_only_for_brokers(status: &MigrationStatus) -> bool {
 }
 
 /// Every broker that keeps the migration waiting or has warnings, by id. Only the leader knows about all brokers.
-fn unready(status: &MigrationStatus) -> Vec<UnreadyReport> {
+fn report_unready_brokers(status: &MigrationStatus) -> Vec<UnreadyReport> {
     if status.leadership.is_none() {
         return Vec::new();
     }
@@ -361,7 +364,7 @@ fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-fn age(timestamp: TimestampMs, now: SystemTime) -> i64 {
+fn age_ms(timestamp: TimestampMs, now: SystemTime) -> i64 {
     TimestampMs::from(now).0.saturating_sub(timestamp.0).max(0)
 }
 
@@ -374,8 +377,8 @@ mod tests {
     #[test]
     fn a_record_is_as_old_as_the_time_since_it_was_written() {
         let now = UNIX_EPOCH + Duration::from_millis(86_400_000);
-        assert_eq!(age(TimestampMs(86_399_950), now), 50);
-        assert_eq!(age(TimestampMs(0), now), 86_400_000);
-        assert_eq!(age(TimestampMs(86_400_001), now), 0, "clocks differ");
+        assert_eq!(age_ms(TimestampMs(86_399_950), now), 50);
+        assert_eq!(age_ms(TimestampMs(0), now), 86_400_000);
+        assert_eq!(age_ms(TimestampMs(86_400_001), now), 0, "clocks differ");
     }
 }

@@ -67,6 +67,7 @@ impl Controller {
         let Some(outcome_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
         self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
         let mut outcome = outcome_sender.subscribe();
+
         match self.log.image().zk_migration_state() {
             ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_takeover(&order).await,
             ZkMigrationState::PostMigration => {
@@ -79,8 +80,9 @@ impl Controller {
         // Wait until the brokers are known. The order records their oldest release, and a controller that has just
         // started has not seen them yet.
         drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|status| status.assessment.is_some())).await);
-        // The checks below are skipped if a takeover is already under way, because it must run to its end.
+
         let mut standing = self.build_stored_order(order.clone());
+        // These checks are skipped if a takeover is already under way, because it must run to its end.
         if self.is_proved() {
             standing.old_release = self.check_settings_for_takeover().await?;
             self.check_deletions().await?;
@@ -93,15 +95,15 @@ impl Controller {
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
 
         let mut status = self.watch();
-        let mut taken_over = None;
+        let mut last_dual_write_report = None;
         let report = loop {
             tokio::select! {
                 biased;
                 ended = outcome.wait_for(Option::is_some) => {
-                    let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
-                    let report = match taken_over {
+                    let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped_failure)?;
+                    let report = match last_dual_write_report {
                         Some(earlier) if ended != TakeoverOutcome::Proved => earlier,
-                        _ => self.report(&self.left_out()),
+                        _ => self.report_takeover(&self.left_out()),
                     };
                     break report_outcome(ended, is_trial, report, &status.borrow())?;
                 }
@@ -122,7 +124,7 @@ impl Controller {
             }
             // At the end of a trial the brokers are no longer served, so the report is made now.
             if state == DriverState::DualWrite {
-                taken_over = Some(self.report(&self.left_out()));
+                last_dual_write_report = Some(self.report_takeover(&self.left_out()));
             }
         };
 
@@ -153,18 +155,22 @@ impl Controller {
                 .whys(reasons)
                 .next("fix these problems, then run the same command again")
         };
+
         let mut status = self.watch();
-        self.handle.probe_again().await.map_err(|_| stopped())?;
+        self.handle.probe_again().await.map_err(|_| stopped_failure())?;
         // If this takes too long, the brokers that were not asked are named below.
         drop(timeout(PROBED_WITHIN, status.wait_for(|current| !is_probing(current))).await);
-        let is_ready = |current: &MigrationStatus| obstacles(current, without).is_empty();
-        let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
-        // Only now, because a controller that has just started does not know the brokers yet.
+        let has_no_obstacles = |current: &MigrationStatus| list_claim_obstacles(current, without).is_empty();
+        let is_ready =
+            timeout(CHECKED_WITHIN, status.wait_for(has_no_obstacles)).await.is_ok_and(|ready| ready.is_ok());
+
+        // The settings are checked only after this wait, because a controller that has just started does not know the
+        // brokers yet.
         let old_release = self.check_settings_for_takeover().await?;
 
         if !is_ready {
             let current = status.borrow();
-            return Err(add_absence_advice(refused(obstacles(&current, without)), &current));
+            return Err(add_absence_advice(refused(list_claim_obstacles(&current, without)), &current));
         }
         self.check_deletions().await?;
 
@@ -178,7 +184,7 @@ impl Controller {
         Ok(TakeoverReport {
             without_controller: &listeners - &self.relay_listeners,
             old_release,
-            ..self.report(without)
+            ..self.report_takeover(without)
         })
     }
 
@@ -221,7 +227,7 @@ impl Controller {
         StoredOrder::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
     }
 
-    fn report(&self, without: &BTreeSet<NodeId>) -> TakeoverReport {
+    fn report_takeover(&self, without: &BTreeSet<NodeId>) -> TakeoverReport {
         let brokers = self.watch().borrow().brokers.keys().filter(|id| !without.contains(id)).map(|id| id.0).collect();
         let left_out = without.iter().map(|id| id.0).collect();
         let without_controller = listeners_without_controller(&self.log.image(), &self.relay_listeners);
@@ -244,6 +250,7 @@ impl Controller {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
                 .next_by(OperatorAction::RollBack, "you can give them their own controller back"));
         }
+
         let deadline = Instant::now() + order.within();
         loop {
             if self.left_out() != order.without {
@@ -252,9 +259,10 @@ impl Controller {
                     .write(&*self.log)
                     .await?;
             }
+
             let lacks = self.describe_missing_proof(order);
             if lacks.is_empty() && self.watch().borrow().state == DriverState::DualWrite {
-                return Ok(self.add_marked_topics(self.report(&order.without)).await);
+                return Ok(self.add_marked_topics(self.report_takeover(&order.without)).await);
             }
             if Instant::now() >= deadline {
                 return Err(Failure::blocked("the brokers have already been taken over, but not everything works now")
@@ -282,7 +290,8 @@ impl Controller {
         )
     }
 
-    /// Returns the oldest release among the brokers, if that needs the agent.
+    /// Refuses the takeover if the brokers and the controllers have different settings. Returns the oldest release
+    /// among the brokers, if that needs the agent.
     async fn check_settings_for_takeover(&self) -> Result<Option<BrokerRelease>, Failure> {
         let Some(settings) = &self.settings_check else { return Ok(None) };
         let brokers = self.watch().borrow().brokers.clone();
@@ -298,7 +307,7 @@ fn is_probing(status: &MigrationStatus) -> bool {
 }
 
 /// What would keep a `takeover` that leaves out `without` from claiming, as sentences.
-fn obstacles(status: &MigrationStatus, without: &BTreeSet<NodeId>) -> Vec<String> {
+fn list_claim_obstacles(status: &MigrationStatus, without: &BTreeSet<NodeId>) -> Vec<String> {
     // In this state, a reason that is not a failure shows that this leader has judged the brokers.
     let is_judged =
         status.state == DriverState::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
@@ -322,7 +331,7 @@ fn add_absence_advice(refusal: Failure, status: &MigrationStatus) -> Failure {
     if is_any_absent { refusal.next_by(OperatorAction::CheckCluster, ABSENT_BROKER_ADVICE) } else { refusal }
 }
 
-fn stopped() -> Failure {
+fn stopped_failure() -> Failure {
     Failure::failed("the controller has stopped").next("check its log, then start it again")
 }
 

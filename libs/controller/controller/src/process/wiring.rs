@@ -102,7 +102,7 @@ async fn check_start(
     Ok(secret_check)
 }
 
-/// What all parts are made from.
+/// The inputs from which the parts of a [`Controller`] are built.
 struct ControllerBuilder {
     log: Arc<dyn QuorumLog>,
     options: ControllerOptions,
@@ -115,7 +115,7 @@ struct ControllerBuilder {
 
 impl ControllerBuilder {
     async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
-        let store = Arc::new(self.store());
+        let store = Arc::new(self.build_store());
         let measured = Arc::new(MeasuredStore::new(Arc::clone(&store)));
         let brokers = if let Some(settings_check) = &self.settings_check
             && let Some(observers) = &self.observers
@@ -135,14 +135,14 @@ impl ControllerBuilder {
         let (migration, handle) =
             built.map_err(|error| Failure::failed("the migration can't be started").because(&error))?;
         let chronicle = StateChronicle::start(handle.watch());
-        let tool_requests = ToolRequests::watch(self.store(), &self.log, handle.watch());
+        let tool_requests = ToolRequests::watch(self.build_store(), &self.log, handle.watch());
         let running = Mutex::new(Some(tokio::spawn(migration.run())));
 
         let gate = Gate::over(&self.log.image(), DivergenceBudget::default());
-        let turns = WriteLocks::default();
-        let rollback_context = self.rollback_context(&store, &handle, &turns);
+        let write_locks = WriteLocks::default();
+        let rollback_context = self.rollback_context(&store, &handle, &write_locks);
         let mut tasks = self.spawn_log_tasks(&rollback_context, &gate)?;
-        let writer = self.writer(&gate, &turns, &handle);
+        let writer = self.build_writer(&gate, &write_locks, &handle);
         tasks.extend(self.spawn_broker_tasks(&writer));
 
         let target = self.options.serving.admin.topics.target;
@@ -162,7 +162,7 @@ impl ControllerBuilder {
             && let Some((serving, _)) = &serving
         {
             let context = TakeoverContext {
-                own: self.data_dir.node_id,
+                own_id: self.data_dir.node_id,
                 log: Arc::clone(&self.log),
                 handle: handle.clone(),
                 service: Arc::clone(&serving.service),
@@ -192,7 +192,7 @@ impl ControllerBuilder {
             client_requests,
             running,
             gate,
-            write_locks: turns,
+            write_locks,
             writer,
             data_dir: self.data_dir,
             connector: self.options.connector,
@@ -226,7 +226,7 @@ impl ControllerBuilder {
         }
     }
 
-    fn store(&self) -> ZkStore {
+    fn build_store(&self) -> ZkStore {
         let ControllerOptions { connector, settings, metadata_version, deletions_share_max, .. } = &self.options;
         let mut options =
             store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max);
@@ -265,7 +265,7 @@ impl ControllerBuilder {
                 log: log(),
                 secret: secret_of(settings),
                 connector: Arc::clone(connector),
-                fits: AtomicBool::new(false),
+                has_passed: AtomicBool::new(false),
             }),
         };
         let lists = if brokers.is_some() {
@@ -345,17 +345,18 @@ impl ControllerBuilder {
         let log = &self.log;
         let path = &self.data_dir.path;
         let RollbackContext { outcome, turns, handle, .. } = rollback_context;
-        let opens_again = HandOverRecord::read(path)?.is_some_and(|record| record.taken_back);
+        let is_taken_back = HandOverRecord::read(path)?.is_some_and(|record| record.taken_back);
         let following_seal =
-            follow_seal(Arc::clone(log), path.clone(), outcome.clone(), Arc::clone(&turns.closed), opens_again);
+            follow_seal(Arc::clone(log), path.clone(), outcome.clone(), Arc::clone(&turns.closed), is_taken_back);
         let mut tasks = vec![log.attend("following the log's seal", following_seal)];
-        if opens_again {
+        if is_taken_back {
             tasks.push(log.attend("opening the log again", reopen_log(Arc::clone(log), path.clone())));
         }
+
         let status = handle.watch();
         let followed = Arc::<dyn QuorumLog>::clone(log);
         let gate = gate.clone();
-        // This ends with the migration or the log.
+        // This task ends when the migration or the log stops.
         tasks.push(log.attend("feeding the gate", async move {
             let ended = gate.follow(status, followed).await;
             tracing::debug!(%ended, "nothing feeds the gate any more");
@@ -380,7 +381,7 @@ impl ControllerBuilder {
     }
 
     /// Brokers and operators share one writer, so that a rollback keeps both from changing anything.
-    fn writer(&self, gate: &Gate, turns: &WriteLocks, handle: &MigrationHandle) -> MetadataWriter {
+    fn build_writer(&self, gate: &Gate, turns: &WriteLocks, handle: &MigrationHandle) -> MetadataWriter {
         let log = Arc::clone(&self.log);
         let writer = MetadataWriter::new(Arc::<dyn QuorumLog>::clone(&log), gate.clone(), turns.clone());
         writer.sharing_settings(handle.clone(), self.takes_over()).committing_watermarks(Arc::new(move |end| {

@@ -89,7 +89,7 @@ impl MeasuredStore {
 
     /// The times of this process's last load, even if it failed.
     pub(crate) fn times(&self) -> CopyTimes {
-        *self.lock()
+        *self.lock_copy_times()
     }
 
     /// How long full syncs took.
@@ -102,7 +102,7 @@ impl MeasuredStore {
         self.deltas.times()
     }
 
-    fn lock(&self) -> MutexGuard<'_, CopyTimes> {
+    fn lock_copy_times(&self) -> MutexGuard<'_, CopyTimes> {
         self.last.lock()
     }
 }
@@ -129,7 +129,7 @@ impl RecordSink for TimedSink<'_> {
     }
 }
 
-/// Adds to `spent` the time for which the future is polled, not that for which it waits.
+/// Runs a future, and adds to `spent` the time inside its `poll` calls. Time during which it waits is not counted.
 async fn measure_polling<T>(future: impl Future<Output = T>, spent: &mut Duration) -> T {
     let mut future = pin!(future);
     poll_fn(|context| {
@@ -141,7 +141,7 @@ async fn measure_polling<T>(future: impl Future<Output = T>, spent: &mut Duratio
     .await
 }
 
-fn since(now: ReadTotals, before: ReadTotals) -> ReadTotals {
+fn subtract_totals(now: ReadTotals, before: ReadTotals) -> ReadTotals {
     ReadTotals {
         requests: now.requests.saturating_sub(before.requests),
         znodes: now.znodes.saturating_sub(before.znodes),
@@ -156,16 +156,18 @@ impl MetadataStore for MeasuredStore {
     }
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
-        *self.lock() = CopyTimes::default();
+        *self.lock_copy_times() = CopyTimes::default();
         let before = self.inner.read_totals();
         let start = Instant::now();
         let mut sink = TimedSink { inner: sink, spent: SinkTimes::default() };
-        // The time for which the load is polled, minus that for which its sink is, goes into turning znodes into
-        // records.
+
+        // While the load is polled, it either turns znodes into records or runs the sink. So the time for the former is
+        // the polling time of the load minus that of the sink.
         let mut polled = Duration::ZERO;
         let loaded = measure_polling(self.inner.load(&mut sink), &mut polled).await;
-        let cost = since(self.inner.read_totals(), before);
-        *self.lock() = CopyTimes {
+
+        let cost = subtract_totals(self.inner.read_totals(), before);
+        *self.lock_copy_times() = CopyTimes {
             total: start.elapsed(),
             transform: polled.saturating_sub(sink.spent.polled),
             append: sink.spent.whole,

@@ -67,10 +67,10 @@ pub fn peak_resident_bytes() -> Option<u64> {
 /// The peak resident memory of another process, by its process id.
 #[doc(hidden)]
 pub fn peak_resident_bytes_of(pid: u32) -> Option<u64> {
-    peak_of(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?)
+    parse_peak_resident_bytes(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?)
 }
 
-fn peak_of(status: &str) -> Option<u64> {
+fn parse_peak_resident_bytes(status: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1024)
@@ -83,9 +83,9 @@ mod tests {
 
     #[test]
     fn the_peak_is_read_where_linux_writes_it() {
-        assert_eq!(peak_of("Name:\tx\nVmHWM:\t  12345 kB\nVmRSS:\t 1 kB\n"), Some(12_345 * 1024));
+        assert_eq!(parse_peak_resident_bytes("Name:\tx\nVmHWM:\t  12345 kB\nVmRSS:\t 1 kB\n"), Some(12_345 * 1024));
         for odd in ["", "VmHWM: x kB", "VmHWM: 12", "VmHWM: 99999999999999999999 kB"] {
-            assert_eq!(peak_of(odd), None, "{odd}");
+            assert_eq!(parse_peak_resident_bytes(odd), None, "{odd}");
         }
     }
 }

@@ -54,11 +54,18 @@ pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
                     .next("set zookeeper.metadata.migration.enable on every controller"),
             )
         }
-        // The brokers themselves are the reason here. A failure to read their state would be transient.
+        // Without an error, the reason lies with the brokers themselves. A failure to read their state is not matched
+        // here, because it is transient.
         (DriverState::WaitForBrokers, None) if status.reason.is_some() && !status.serves_brokers => {
-            Some(Failure::blocked("the brokers don't allow the migration").whys(reasons).next("set listeners, so that the controllers serve the brokers")
+            let failure = Failure::blocked("the brokers don't allow the migration")
+                .whys(reasons)
+                .next("set listeners, so that the controllers serve the brokers")
                 .next("if this controller's id belongs to a broker, choose another node.id and a new directory in log.dirs")
-                .next_by(OperatorAction::ServeNoBrokers, "only if no client needs the brokers, for example in a rehearsal, go on without them"))
+                .next_by(
+                    OperatorAction::ServeNoBrokers,
+                    "only if no client needs the brokers, for example in a rehearsal, go on without them",
+                );
+            Some(failure)
         }
         (_, Some(ErrorKind::Unauthorized))
             if status.attempt >= REFUSALS_MAX && status.log_state != ZkMigrationState::Migration =>

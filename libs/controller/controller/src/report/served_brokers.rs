@@ -14,43 +14,43 @@ use tokio::time::Instant;
 fn report_served_broker(
     id: NodeId,
     evidence: &BrokerEvidence,
-    own: NodeId,
+    own_id: NodeId,
     log_end: Offset,
     now: Instant,
 ) -> ServedReport {
     let DeliveryState { delivered_end, unanswered, .. } = evidence.delivery.clone().unwrap_or_default();
-    let told_offset = delivered_end.map(|end| end.0);
-    let behind_records = if unanswered.is_some() { log_end.0 - told_offset.unwrap_or(0) } else { 0 };
-    let millis = |waits: Duration| i64::try_from(waits.as_millis()).unwrap_or(i64::MAX);
+    let delivered_offset = delivered_end.map(|end| end.0);
+    let behind_records = if unanswered.is_some() { log_end.0 - delivered_offset.unwrap_or(0) } else { 0 };
+    let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
     ServedReport {
         id: id.0,
-        told_offset,
+        told_offset: delivered_offset,
         behind_records,
         unanswered_ms: unanswered.map(|request| millis(now.saturating_duration_since(request.since))),
-        lacks: evidence.missing_evidence(own, now).iter().map(ToString::to_string).collect(),
+        lacks: evidence.missing_evidence(own_id, now).iter().map(ToString::to_string).collect(),
     }
 }
 
-/// The reports of all brokers, as controller `own` sees them.
+/// The reports of all brokers, as controller `own_id` sees them.
 pub(crate) fn report_served_brokers(
     evidence: &BTreeMap<NodeId, BrokerEvidence>,
-    own: NodeId,
+    own_id: NodeId,
     log_end: Offset,
     now: Instant,
 ) -> Vec<ServedReport> {
-    evidence.iter().map(|(id, evidence)| report_served_broker(*id, evidence, own, log_end, now)).collect()
+    evidence.iter().map(|(id, evidence)| report_served_broker(*id, evidence, own_id, log_end, now)).collect()
 }
 
-/// Like [`list_lacks`], but if the brokers are unknown (`all` is `None`), that is the obstacle.
-pub(crate) fn lacks_if_known(all: Option<&[ServedReport]>, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
+/// Like [`list_evidence_obstacles`], but if the brokers are unknown (`all` is `None`), that is the obstacle.
+pub(crate) fn list_serving_obstacles(all: Option<&[ServedReport]>, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
     match all {
-        Some(all) => list_lacks(all, without),
+        Some(all) => list_evidence_obstacles(all, without),
         None => vec![RollObstacle::BrokersUnknown],
     }
 }
 
 /// An obstacle for each piece of evidence that a broker has not given yet, except for the brokers in `without`.
-pub(crate) fn list_lacks(all: &[ServedReport], without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
+pub(crate) fn list_evidence_obstacles(all: &[ServedReport], without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
     all.iter().filter(|broker| !without.contains(&NodeId(broker.id))).flat_map(ServedReport::list_obstacles).collect()
 }
 
@@ -69,7 +69,7 @@ mod tests {
             Offset(1),
             Instant::now(),
         );
-        let lacks = |all: Option<&[ServedReport]>| lacks_if_known(all, &BTreeSet::new()).len();
+        let lacks = |all: Option<&[ServedReport]>| list_serving_obstacles(all, &BTreeSet::new()).len();
         assert_eq!([lacks(None), lacks(Some(&not_asked)), lacks(Some(&[]))], [1, 1, 0]);
     }
 

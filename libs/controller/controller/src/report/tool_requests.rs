@@ -19,9 +19,9 @@ use tokio::time::{Instant, sleep};
 const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);
 
 /// The pause between two readings of all topics' znodes is at least `TOPICS_READ_EVERY_MIN`, and at least
-/// `TOPICS_PAUSE_TIMES` times as long as the last reading took.
+/// `TOPICS_PAUSE_FACTOR` times as long as the last reading took.
 const TOPICS_READ_EVERY_MIN: Duration = Duration::from_secs(10);
-const TOPICS_PAUSE_TIMES: u32 = 100;
+const TOPICS_PAUSE_FACTOR: u32 = 100;
 
 fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
     let (wish, command) = match request {
@@ -41,6 +41,7 @@ fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
             shell_command!("kafka-topics.sh --alter --topic {} --partitions {}", topic, partitions),
         ),
     };
+
     let (removal, action) = match request {
         ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Repair)),
         ToolRequest::IgnoredDeletion(_) => ("in either case delete the znode", None),
@@ -49,6 +50,7 @@ fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
         }
         _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
     };
+
     IgnoredRequestReport {
         path: request.path(),
         reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
@@ -90,21 +92,24 @@ async fn poll_during_dual_write(
     let mut topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
     loop {
         sleep(ADMIN_READ_EVERY).await;
-        // Also check whether the migration still runs. One that a rollback has stopped keeps its last state, and the
-        // rollback itself writes requests to `/admin`.
-        if status.borrow().state != DriverState::DualWrite || status.has_changed().is_err() {
+        // The state alone is not enough, because a migration that a rollback has stopped keeps its last state, and the
+        // rollback itself writes requests to `/admin`. `has_changed` fails once the migration has stopped.
+        let is_dual_writing = status.borrow().state == DriverState::DualWrite && status.has_changed().is_ok();
+        if !is_dual_writing {
             found.send_replace(BTreeSet::new());
             // A leader that has only just claimed ZooKeeper has more urgent work.
             topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
             continue;
         }
+
         // If a read fails, the last result is kept, because `status` already shows that ZooKeeper does not answer.
         in_admin = store.read_admin_requests().await.unwrap_or(in_admin);
         let began = Instant::now();
         if began >= topics_due {
             in_topics = store.find_added_partitions(|| log.image()).await.unwrap_or(in_topics);
-            topics_due = Instant::now() + TOPICS_READ_EVERY_MIN.max(began.elapsed() * TOPICS_PAUSE_TIMES);
+            topics_due = Instant::now() + TOPICS_READ_EVERY_MIN.max(began.elapsed() * TOPICS_PAUSE_FACTOR);
         }
+
         let current: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
         let before = found.send_replace(current.clone());
         for IgnoredRequestReport { path, reason, next } in current.difference(&before).map(report_ignored_request) {

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 /// The repair ends once no misplaced topic has appeared for this long after the elected broker has sent its metadata.
 /// That gives each broker time to apply the metadata, and to finish creating a topic.
 const QUIET_FOR: Duration = Duration::from_secs(2);
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The least time that an elected controller gets to start, and the repair to end.
-const PATIENCE_MIN: Duration = Duration::from_secs(10);
+/// The lower bound for both timeouts: that for the elected controller to start, and that for the repair to end.
+const TIME_LIMIT_MIN: Duration = Duration::from_secs(10);
 
 /// What was done about misplaced topics.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,8 +33,8 @@ pub(super) fn has_brokers_without_migration_settings(image: &MetadataImage) -> b
     image.cluster().brokers().any(|(_, broker)| watched_czxid(broker.incarnation_id).is_some())
 }
 
-/// Repairs misplaced topics until no more can appear, for `patience` at most. `elected` is the broker that has become
-/// the controller.
+/// Repairs misplaced topics until no more can appear, for `time_limit` at most. `elected` is the broker that has
+/// become the controller.
 ///
 /// # Errors
 /// What is left to do, as a sentence for the operator.
@@ -42,34 +42,36 @@ pub(super) async fn repair_late_topics(
     store: &ZkStore,
     image: &MetadataImage,
     elected: Option<NodeId>,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<TopicRepair, RepairError> {
     let mut repair = TopicRepair { topics: BTreeSet::new(), elected };
     let Some(elected) = elected else {
         return repair_once(store, image, &mut repair).await.map(|()| repair);
     };
-    let patience = patience.max(PATIENCE_MIN);
-    wait_for_controller_start(store, elected, patience).await?;
+
+    let time_limit = time_limit.max(TIME_LIMIT_MIN);
+    wait_for_controller_start(store, elected, time_limit).await?;
+
     let began = Instant::now();
     let mut quiet_since = Instant::now();
     loop {
         match repair_once(store, image, &mut repair).await {
-            Err(trouble) if began.elapsed() >= patience => return Err(trouble),
+            Err(trouble) if began.elapsed() >= time_limit => return Err(trouble),
             Err(_) => quiet_since = Instant::now(),
             Ok(()) if quiet_since.elapsed() >= QUIET_FOR => return Ok(repair),
             Ok(()) => {}
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: Duration) -> Result<(), RepairError> {
-    let deadline = Instant::now() + patience;
-    let seconds = patience.as_secs();
+async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, time_limit: Duration) -> Result<(), RepairError> {
+    let deadline = Instant::now() + time_limit;
+    let seconds = time_limit.as_secs();
     let reason = loop {
         match timeout_at(deadline, store.wait_for_controller_start()).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(_)) if Instant::now() + POLL < deadline => sleep(POLL).await,
+            Ok(Err(_)) if Instant::now() + POLL_INTERVAL < deadline => sleep(POLL_INTERVAL).await,
             Ok(Err(error)) => {
                 break format!("it is not known whether broker {elected} has started as the controller ({error})");
             }

@@ -58,10 +58,10 @@ impl RollbackJob {
     pub(crate) fn at_rest(
         ports: RollbackPorts,
         store: Arc<ZkStore>,
-        place: RollbackTarget,
+        target: RollbackTarget,
         order: RollbackOrder,
     ) -> Self {
-        Self { ports, store, handle: None, target: place, order }
+        Self { ports, store, handle: None, target, order }
     }
 
     pub(crate) fn new(
@@ -73,9 +73,9 @@ impl RollbackJob {
         order: RollbackOrder,
         interceptor: Option<&Arc<dyn PortInterceptor>>,
     ) -> Self {
-        let keeper = Arc::new(QuorumKeeper { own: seal_keeper(&data_dir.path, &*log), log: Arc::clone(&log) });
+        let keeper = Arc::new(QuorumKeeper { directory: seal_keeper(&data_dir.path, &*log), log: Arc::clone(&log) });
         let role = Arc::<ZkStore>::clone(&store);
-        let place = RollbackTarget {
+        let target = RollbackTarget {
             cluster_id: data_dir.cluster_id.clone(),
             data_dir: Some(data_dir.path.display().to_string()),
             zookeeper,
@@ -85,7 +85,7 @@ impl RollbackJob {
             Some(interceptor) => interceptor.rollback(ports),
             None => ports,
         };
-        Self { ports, store, handle, target: place, order }
+        Self { ports, store, handle, target, order }
     }
 
     fn options(&self) -> RollbackOptions {
@@ -93,7 +93,8 @@ impl RollbackJob {
         RollbackOptions { election_max, despite_brokers, ..RollbackOptions::default() }
     }
 
-    /// The plan, if dual-write must pause for it: only a controller can finish a batch that is half written.
+    /// Returns the plan of the rollback if it requires dual-write to be drained first, and `None` otherwise. Draining
+    /// needs a running controller, because only a controller can finish a batch that is half written.
     pub(crate) async fn plan_that_needs_a_controller(&self) -> Result<Option<RollbackPlan>, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         if state != ZkMigrationState::Migration {
@@ -103,7 +104,8 @@ impl RollbackJob {
         if plan.must_drain(state) { Ok(Some(plan)) } else { Ok(None) }
     }
 
-    /// [`Self::run`], or `None` if that needs a controller and nothing forbids it.
+    /// Like [`Self::run`], but if the rollback needs a running controller, only checks that it is allowed, and returns
+    /// `None`.
     pub(crate) async fn run_without_a_controller(self) -> Result<Option<RollbackReport>, Failure> {
         if !self.order.dry_run
             && let Some(plan) = self.plan_that_needs_a_controller().await?
@@ -120,7 +122,7 @@ impl RollbackJob {
 
     pub(crate) async fn run(self) -> Result<RollbackReport, Failure> {
         let state = self.ports.log.image().zk_migration_state();
-        // Only the report needs these, so an unreadable topic must not prevent a rollback.
+        // Only the report needs the counts of replicas, so an unreadable topic must not prevent a rollback.
         let mut brokers = self.store.count_assigned_replicas().await.unwrap_or_default();
         if state == ZkMigrationState::Migration {
             // Replicas on a controller are not those of an absent broker: see `late_topics`.
@@ -130,8 +132,8 @@ impl RollbackJob {
 
         if self.order.dry_run {
             let plan = plan_rollback(&self.ports).await.map_err(explain_rollback_error)?;
-            let governance = self.ports.role.read_active_controller().await.map_err(explain_rollback_error)?;
-            let report = report_dry_run(self.target, state, &plan, &governance, &brokers);
+            let active_controller = self.ports.role.read_active_controller().await.map_err(explain_rollback_error)?;
+            let report = report_dry_run(self.target, state, &plan, &active_controller, &brokers);
             let objections =
                 find_objections(&self.ports, self.handle.as_ref(), &plan).await.map_err(explain_rollback_error)?;
             return Ok(with_objections(report, objections));
@@ -241,21 +243,32 @@ pub(crate) struct RollbackContext {
     pub(crate) outcome: watch::Sender<EndingResult>,
 }
 
+/// Whether a rollback was started by [`RollbackContext::run`] or by [`RollbackContext::run_automatic`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RollbackTrigger {
+    Requested,
+    Automatic,
+}
+
 impl RollbackContext {
     /// Whether a rollback has begun and may be unfinished. Until it is done, no leader of this log may claim the role.
     pub(crate) fn has_begun(&self) -> bool {
+        if self.log.seal() == Some(QuorumSeal::RollbackBegun) {
+            return true;
+        }
         // The only member of a quorum records this in its directory instead.
-        let alone = || self.log.quorum().members.len() == 1;
-        self.log.seal() == Some(QuorumSeal::RollbackBegun)
-            || alone()
-                && RollbackSeal::read(&self.data_dir.path).is_ok_and(|seal| seal.is_some_and(|seal| !seal.is_done()))
+        let is_only_member = self.log.quorum().members.len() == 1;
+        is_only_member && matches!(RollbackSeal::read(&self.data_dir.path), Ok(Some(seal)) if !seal.is_done())
     }
 
     /// Whether the brokers may have the role, because a rollback is done, or was begun and not abandoned.
     pub(crate) fn may_have_rolled_back(&self) -> bool {
-        let alone = self.log.quorum().members.len() == 1;
-        matches!(self.log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack))
-            || alone && !matches!(RollbackSeal::read(&self.data_dir.path), Ok(None))
+        let is_only_member = self.log.quorum().members.len() == 1;
+        if matches!(self.log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack)) {
+            return true;
+        }
+        // The only member of a quorum has its seal in its directory. A seal that can't be read counts as present.
+        is_only_member && matches!(RollbackSeal::read(&self.data_dir.path), Ok(Some(_)) | Err(_))
     }
 
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
@@ -266,16 +279,17 @@ impl RollbackContext {
 
     /// See [`crate::Controller::roll_back`].
     pub(crate) async fn run(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        self.carry_out(order, false).await
+        self.carry_out(order, RollbackTrigger::Requested).await
     }
 
     /// [`Self::run`] for a rollback that no operator has ordered, and that is tried until it succeeds. A failure does not stop the
     /// controller.
     pub(crate) async fn run_automatic(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        self.carry_out(order, true).await
+        self.carry_out(order, RollbackTrigger::Automatic).await
     }
 
-    async fn carry_out(&self, order: RollbackOrder, is_automatic: bool) -> Result<RollbackReport, Failure> {
+    async fn carry_out(&self, order: RollbackOrder, trigger: RollbackTrigger) -> Result<RollbackReport, Failure> {
+        let is_automatic = trigger == RollbackTrigger::Automatic;
         let is_active = wait_until_leading(&*self.log).await?;
         // Hold the write lock, because a change that is made during the rollback would be acknowledged and then lost.
         let write_lock = Arc::clone(&self.turns.turn).lock_owned().await;
@@ -295,6 +309,8 @@ impl RollbackContext {
             self.turns.closed.store(true, Ordering::SeqCst);
         }
 
+        // The rollback has a task of its own, so that it goes on if this future is dropped. Afterwards writes stay
+        // closed if a broker may have become the controller.
         let working = tokio::spawn(async move {
             let result = work.run().await;
             if !order.dry_run {
@@ -324,13 +340,13 @@ impl RollbackContext {
 /// claim ZooKeeper.
 #[derive(Debug)]
 struct QuorumKeeper {
-    own: SealKeeper,
+    directory: SealKeeper,
     log: Arc<dyn QuorumLog>,
 }
 
 impl QuorumKeeper {
-    async fn report_progress(&self, seal: Option<QuorumSeal>) -> metadata_core::error::Result<()> {
-        // The directory of the only member is sealed by its own file.
+    async fn set_quorum_seal(&self, seal: Option<QuorumSeal>) -> metadata_core::error::Result<()> {
+        // A quorum of one needs no seal in its log, because the file in its directory is enough.
         if self.log.quorum().members.len() > 1 { self.log.set_seal(seal).await } else { Ok(()) }
     }
 }
@@ -338,10 +354,10 @@ impl QuorumKeeper {
 #[async_trait]
 impl RollbackKeeper for QuorumKeeper {
     async fn read_progress(&self) -> metadata_core::error::Result<RollbackProgress> {
-        let progress = match (self.own.read_progress().await?, self.log.seal()) {
+        let progress = match (self.directory.read_progress().await?, self.log.seal()) {
             (RollbackProgress::Sealed, _) | (_, Some(QuorumSeal::RolledBack)) => RollbackProgress::Sealed,
             (_, Some(QuorumSeal::RollbackBegun)) => RollbackProgress::Begun,
-            (own, _) if self.log.quorum().members.len() == 1 => own,
+            (directory, _) if self.log.quorum().members.len() == 1 => directory,
             // Another leader has abandoned what this one began.
             _ => RollbackProgress::NotBegun,
         };
@@ -355,10 +371,10 @@ impl RollbackKeeper for QuorumKeeper {
     async fn begin(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {
         // The quorum is sealed first. If this directory were sealed first and the quorum then could not be reached, the
         // directory would stay sealed without the other controllers knowing.
-        self.report_progress(Some(QuorumSeal::RollbackBegun)).await?;
-        let begun = self.own.begin(plan).await;
+        self.set_quorum_seal(Some(QuorumSeal::RollbackBegun)).await?;
+        let begun = self.directory.begin(plan).await;
         if begun.is_err()
-            && let Err(error) = self.report_progress(None).await
+            && let Err(error) = self.set_quorum_seal(None).await
         {
             tracing::warn!(%error, "the quorum's log still says that a rollback has begun; run the rollback again");
         }
@@ -366,36 +382,37 @@ impl RollbackKeeper for QuorumKeeper {
     }
 
     async fn abandon(&self) -> metadata_core::error::Result<()> {
-        self.report_progress(None).await?;
-        self.own.abandon().await
+        self.set_quorum_seal(None).await?;
+        self.directory.abandon().await
     }
 
     async fn seal(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {
-        self.report_progress(Some(QuorumSeal::RolledBack)).await?;
-        self.own.seal(plan).await
+        self.set_quorum_seal(Some(QuorumSeal::RolledBack)).await?;
+        self.directory.seal(plan).await
     }
 }
 
 /// Watches the seal of the log, and ends this controller's work through `outcome`:
 /// - when another member has rolled back. This directory is then sealed as well;
-/// - when the log is handed over, unless this directory was taken back from Kafka (`opens_again`).
+/// - when the log is handed over, unless this directory was taken back from Kafka (`is_taken_back`).
 pub(crate) async fn follow_seal(
     log: Arc<dyn QuorumLog>,
     data_dir: PathBuf,
     outcome: watch::Sender<EndingResult>,
     writes_closed: Arc<AtomicBool>,
-    mut opens_again: bool,
+    mut is_taken_back: bool,
 ) {
     let mut known = log.seal();
     loop {
-        // Once the last hand-over is undone, which it may be from the start, the next one must end this controller
-        // again.
+        // Once the log shows that the last hand-over is undone, a new hand-over must end this controller as usual. The
+        // log may show that already when the controller starts.
         if known == Some(QuorumSeal::HandOverUndone) {
-            opens_again = false;
+            is_taken_back = false;
         }
+
         let ending = match known {
             Some(QuorumSeal::RolledBack) => Some(ShutdownReason::RolledBack),
-            Some(QuorumSeal::HandedOver) if !opens_again => Some(ShutdownReason::HandedOver),
+            Some(QuorumSeal::HandedOver) if !is_taken_back => Some(ShutdownReason::HandedOver),
             _ => None,
         };
         // If writes are closed, this controller is rolling back or handing over itself, and sets the outcome there.
@@ -409,6 +426,7 @@ pub(crate) async fn follow_seal(
         if ending == Some(ShutdownReason::RolledBack) {
             return end_after_rollback(seal_keeper(&data_dir, &*log), &outcome).await;
         }
+
         let Ok(changed) = log.seal_changed(known).await else { return };
         known = changed;
     }
@@ -472,32 +490,32 @@ pub async fn check_nothing_to_roll_back(
     // Read the partitions first. Otherwise a controller election between the two reads could make their epochs look
     // higher than `/controller_epoch`.
     let partition_epoch_max = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
-    let governance = store.read_active_controller().await.map_err(explain_rollback_error)?;
+    let active_controller = store.read_active_controller().await.map_err(explain_rollback_error)?;
 
     let mut traces = Vec::new();
-    if governance.marker {
+    if active_controller.marker {
         traces.push("/migration is there: a migration was begun with another data directory".to_owned());
     }
-    if let Some((id, Some(_))) = governance.controller {
+    if let Some((id, Some(_))) = active_controller.controller {
         traces.push(format!("/controller belongs to KRaft controller {id}"));
     }
-    if partition_epoch_max > governance.epoch {
+    if partition_epoch_max > active_controller.epoch {
         traces.push(
             "/controller_epoch is below the epoch of a partition, so no controller can serve that one".to_owned(),
         );
     }
 
     if traces.is_empty() {
-        let place = RollbackTarget {
+        let target = RollbackTarget {
             cluster_id: cluster_id.to_owned(),
             data_dir: None,
             zookeeper: options.connector.describe(),
         };
-        return Ok(report_nothing_taken(place, &governance));
+        return Ok(report_nothing_taken(target, &active_controller));
     }
 
-    let kraft_epoch = governance.controller.and_then(|(_, epoch)| epoch);
-    let raised = fencing::choose_rollback_epoch(governance.epoch.max(partition_epoch_max), kraft_epoch);
+    let kraft_epoch = active_controller.controller.and_then(|(_, epoch)| epoch);
+    let raised = fencing::choose_rollback_epoch(active_controller.epoch.max(partition_epoch_max), kraft_epoch);
     let raised = raised.map_err(|refusal| explain_rollback_error(refusal.into()))?.0;
     Err(Failure::blocked(format!("{} is not a data directory, but there is something to roll back", path.display()))
         .whys(traces)

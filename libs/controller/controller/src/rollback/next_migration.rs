@@ -30,16 +30,18 @@ pub(crate) fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
     let Some(done_ms) = RollbackSeal::read(data_dir)?.and_then(|seal| seal.done_ms) else { return Ok(None) };
     let _hold = DirectoryHold::take(data_dir)?;
     let destination = data_dir.join(FOLDER).join(done_ms.to_string());
+
     let failed = |error: io::Error| {
         Failure::failed(format!("the log of the last migration can't be moved to {}", destination.display()))
             .because(&error)
             .next("check the permissions of the data directory, or use a new one")
     };
     fs::create_dir_all(&destination).map_err(failed)?;
+
     let names = fs::read_dir(data_dir).map_err(failed)?.map(|entry| Ok(entry?.file_name()));
     let names = names.collect::<io::Result<Vec<_>>>().map_err(failed)?;
-    let stay = [FOLDER, LOCK, ROLLBACK_FILE];
-    let moved = names.iter().filter(|name| !stay.iter().any(|stay| *name == stay));
+    let skipped_names = [FOLDER, LOCK, ROLLBACK_FILE];
+    let moved = names.iter().filter(|name| !skipped_names.iter().any(|skipped| *name == skipped));
     // The seal goes last, because no controller starts here while it exists.
     for name in moved.map(AsRef::as_ref).chain([Path::new(ROLLBACK_FILE)]) {
         fs::rename(data_dir.join(name), destination.join(name)).map_err(failed)?;

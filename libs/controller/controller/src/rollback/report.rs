@@ -53,7 +53,7 @@ pub(crate) fn with_objections(report: RollbackReport, objections: RollbackObject
     RollbackReport {
         in_kraft_mode: objections.in_kraft_mode.iter().map(|id| id.0).collect(),
         unseen_restarts: objections.unseen_restarts.iter().map(|id| id.0).collect(),
-        leftover_replicas: by_number(objections.leftover_replicas),
+        leftover_replicas: by_broker_number(objections.leftover_replicas),
         ..report
     }
 }
@@ -62,18 +62,18 @@ pub(crate) fn report_dry_run(
     target: RollbackTarget,
     state: ZkMigrationState,
     plan: &RollbackPlan,
-    governance: &ActiveZkController,
+    active_controller: &ActiveZkController,
     assigned: &BTreeMap<NodeId, u64>,
 ) -> RollbackReport {
     let report = RollbackReport {
         dry_run: true,
         rolled_back: matches!(plan.start_state, RollbackStartState::RolledBack),
-        epoch: governance.epoch.map(|epoch| epoch.0),
-        elected: governance.elected_broker().map(|id| id.0),
+        epoch: active_controller.epoch.map(|epoch| epoch.0),
+        elected: active_controller.elected_broker().map(|id| id.0),
         ..report_plan(target, state, plan)
     };
-    let report = with_brokers(report, &governance.brokers, assigned);
-    RollbackReport { steps: steps(plan, state, &report), ..report }
+    let report = with_brokers(report, &active_controller.brokers, assigned);
+    RollbackReport { steps: describe_steps(plan, state, &report), ..report }
 }
 
 pub(crate) fn report_outcome(
@@ -92,35 +92,36 @@ pub(crate) fn report_outcome(
         election_seconds: done.elected.map(|_| done.waited.as_secs_f64()),
         troubles: done.describe_problems(),
         was_begun_before: done.was_begun_before,
-        leftover_replicas: by_number(done.leftover_replicas.clone()),
+        leftover_replicas: by_broker_number(done.leftover_replicas.clone()),
         ..report_plan(target, state, &done.plan)
     };
     let report = with_brokers(report, &done.brokers, assigned);
-    RollbackReport { steps: steps(&done.plan, state, &report), ..report }
+    RollbackReport { steps: describe_steps(&done.plan, state, &report), ..report }
 }
 
-pub(crate) fn report_nothing_taken(target: RollbackTarget, governance: &ActiveZkController) -> RollbackReport {
+pub(crate) fn report_nothing_taken(target: RollbackTarget, active_controller: &ActiveZkController) -> RollbackReport {
     let report = RollbackReport {
         start_state: RollbackStartState::NothingTaken,
         migration_state: ZkMigrationState::None,
         cluster_id: target.cluster_id,
         zookeeper: target.zookeeper,
-        epoch: governance.epoch.map(|epoch| epoch.0),
-        elected: governance.elected_broker().map(|id| id.0),
+        epoch: active_controller.epoch.map(|epoch| epoch.0),
+        elected: active_controller.elected_broker().map(|id| id.0),
         ..RollbackReport::default()
     };
-    with_brokers(report, &governance.brokers, &BTreeMap::new())
+    with_brokers(report, &active_controller.brokers, &BTreeMap::new())
 }
 
-fn by_number(leftovers: LeftoverReplicas) -> BTreeMap<i32, BTreeSet<String>> {
+fn by_broker_number(leftovers: LeftoverReplicas) -> BTreeMap<i32, BTreeSet<String>> {
     leftovers.into_iter().map(|(id, topics)| (id.0, topics)).collect()
 }
 
-fn list(ids: &[i32]) -> String {
+fn join_ids(ids: &[i32]) -> String {
     ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) -> Vec<RollbackStep> {
+/// The steps of the rollback for the operator, each with what is true before and after it.
+fn describe_steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) -> Vec<RollbackStep> {
     let step = |step: String, before: String, after: String| RollbackStep { step, before, after };
     let mut steps = Vec::new();
     if plan.must_drain(state) {
@@ -146,13 +147,13 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
             ));
         }
 
-        let mut done = Vec::new();
+        let mut operations = Vec::new();
         if let Some(raise) = &plan.raise {
-            done.push(format!("set /controller_epoch from {} to {}", raise.present, raise.raised));
+            operations.push(format!("set /controller_epoch from {} to {}", raise.present, raise.raised));
         }
-        done.extend(plan.deleted.iter().map(|entry| format!("delete {}", entry.path)));
+        operations.extend(plan.deleted.iter().map(|entry| format!("delete {}", entry.path)));
         steps.push(step(
-            format!("in one multi: {}", done.join(", ")),
+            format!("in one multi: {}", operations.join(", ")),
             "only if all of them still have these versions".to_owned(),
             "there is no marker and no KRaft controller, late writes of this log are rejected, and no partition state \
              is above /controller_epoch"
@@ -170,7 +171,7 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
 
     let before = match report.alive.as_slice() {
         [] => "no broker is in /brokers/ids: the first one that starts is elected".to_owned(),
-        alive => format!("brokers {} are in /brokers/ids", list(alive)),
+        alive => format!("brokers {} are in /brokers/ids", join_ids(alive)),
     };
     steps.push(step(
         "wait until a broker is the controller".to_owned(),

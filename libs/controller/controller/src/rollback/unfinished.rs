@@ -1,6 +1,6 @@
-//! Finishes a rollback that was begun and interrupted. No broker is served until then, so this needs no operator. The
-//! one exception is that we still hold the controller role and a broker was restarted, because going on could then lose
-//! messages.
+//! Finishes a rollback that was begun and interrupted. This does not wait for an operator, because no broker is served
+//! until the rollback is finished. An operator is needed only if we still hold the controller role and a broker was
+//! restarted, because going on could then lose messages.
 //!
 //! | this controller | does |
 //! | --- | --- |
@@ -38,18 +38,23 @@ impl RollbackContext {
             if self.outcome.borrow().is_some() {
                 return;
             }
-            // Only after the copy does it indicate a rollback if ZooKeeper has no trace of this log.
+
+            // If ZooKeeper has no trace of this log, there was a rollback. That holds only after the copy, because
+            // before it ZooKeeper may never have been claimed.
             let is_copied = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
             let may_have_missed_end = is_copied && is_on_trial(&*self.log) && self.log.quorum().leader.is_none();
             if may_have_missed_end && matches!(self.store.has_trace_of_quorum().await, Ok(false)) {
                 return end_after_rollback(keeper(), &self.outcome).await;
             }
-            if !(was_interrupted && self.is_interrupted()) {
+
+            let is_still_interrupted = was_interrupted && self.is_interrupted();
+            if !is_still_interrupted {
                 continue;
             }
             if self.log.seal() == Some(QuorumSeal::RolledBack) {
                 return end_after_rollback(keeper(), &self.outcome).await;
             }
+
             let Ok(leadership) = self.log.wait_for_leadership(None).await else { return };
             match leadership.leader {
                 Some(leader) if leader == self.data_dir.node_id => {

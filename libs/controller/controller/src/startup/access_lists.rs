@@ -1,4 +1,5 @@
-//! Reads the access list of every znode before the claim. With a million partitions that takes too long for the start of a controller.
+//! Reads the access list of every znode before the claim. This is not done when the controller starts, because with a
+//! million partitions it would take too long.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use kafka_wire::client::keys::SET_ACL;
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use store_zk::access_lists::read_all_lists;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,7 +20,7 @@ use tokio::time::timeout;
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
-use super::start::{NOT_FIT, is_first_start};
+use super::start::{START_REFUSED, is_first_start};
 
 /// How long a call waits for the access lists to be read, which is enough for a small cluster. For a larger one the
 /// call fails and is repeated, so that `status` can show what the migration waits for.
@@ -31,16 +32,16 @@ const LISTS_WITHIN: Duration = Duration::from_secs(3);
 /// # Errors
 /// `Invalid`, with every reason and remedy; or ZooKeeper can't be read.
 async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> StoreResult<()> {
-    let with_steps = |failure: &Failure| format!("{failure:#}");
+    let describe_with_steps = |failure: &Failure| format!("{failure:#}");
     let access = read_all_lists(connector, &settings.client).await.map_err(|error| {
         let kind = error.kind();
-        Error::not_applied(kind, with_steps(&zookeeper_read_failure(error)))
+        Error::not_applied(kind, describe_with_steps(&zookeeper_read_failure(error)))
     })?;
     let mut facts = ClusterFacts::default();
     facts.controllers.file = BrokerSettings::of([(SET_ACL, settings.secure_acls.to_string().as_str())]);
     facts.zookeeper.access_lists = access;
-    refuse(&check_part(CheckOccasion::Takeover, &[FactSource::ZnodeAccess], &facts), NOT_FIT)
-        .map_err(|failure| Error::not_applied(ErrorKind::Invalid, with_steps(&failure)))
+    refuse(&check_part(CheckOccasion::Takeover, &[FactSource::ZnodeAccess], &facts), START_REFUSED)
+        .map_err(|failure| Error::not_applied(ErrorKind::Invalid, describe_with_steps(&failure)))
 }
 
 /// Runs [`check_lists`] for a cluster that is not migrated yet. The check starts when this controller becomes the
@@ -77,14 +78,10 @@ impl AccessListCheck {
         let (sender, found) = watch::channel(None);
         let mut task = JoinSet::new();
         task.spawn(async move {
-            let fits = check_lists(connector.as_ref(), &settings).await;
-            sender.send_replace(Some(fits.map_err(|error| (error.kind(), error.to_string()))));
+            let checked = check_lists(connector.as_ref(), &settings).await;
+            sender.send_replace(Some(checked.map_err(|error| (error.kind(), error.to_string()))));
         });
         RunningCheck { epoch, found, failed, is_over: false, _task: task }
-    }
-
-    fn reading(&self) -> MutexGuard<'_, Option<RunningCheck>> {
-        self.reading.lock()
     }
 
     /// Whether there is something to migrate, and nothing is copied yet.
@@ -100,25 +97,29 @@ impl AccessListCheck {
         if !self.is_due() {
             return Ok(());
         }
-        let (mut found, failed) = {
-            let mut reading = self.reading();
-            let reading = match reading.take().filter(|reading| reading.epoch == epoch) {
-                Some(present) if !present.is_over => reading.insert(present),
-                before => reading.insert(self.begin(epoch, before.and_then(|before| before.failed))),
+
+        // Join the check of this epoch, or begin a new one if there is none or its failure has been reported.
+        let (mut result, earlier_failure) = {
+            let mut slot = self.reading.lock();
+            let check = match slot.take().filter(|check| check.epoch == epoch) {
+                Some(check) if !check.is_over => slot.insert(check),
+                previous => slot.insert(self.begin(epoch, previous.and_then(|previous| previous.failed))),
             };
-            (reading.found.clone(), reading.failed.clone())
+            (check.found.clone(), check.failed.clone())
         };
-        let found = timeout(LISTS_WITHIN, found.wait_for(Option::is_some)).await;
-        let (kind, message) = match found.ok().and_then(Result::ok).and_then(|found| found.clone()) {
+
+        let waited = timeout(LISTS_WITHIN, result.wait_for(Option::is_some)).await;
+        let (kind, message) = match waited.ok().and_then(Result::ok).and_then(|result| result.clone()) {
             Some(Ok(())) => return Ok(()),
             Some(Err(failed)) => {
-                if let Some(reading) = &mut *self.reading() {
-                    reading.failed = Some(failed.clone());
-                    reading.is_over = true;
+                if let Some(check) = &mut *self.reading.lock() {
+                    check.failed = Some(failed.clone());
+                    check.is_over = true;
                 }
                 failed
             }
-            None => failed.unwrap_or_else(|| {
+            // The check is still running.
+            None => earlier_failure.unwrap_or_else(|| {
                 let message = "the access lists of all znodes are being read: the takeover waits for that";
                 (ErrorKind::Unavailable, message.to_owned())
             }),

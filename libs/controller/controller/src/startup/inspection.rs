@@ -15,7 +15,7 @@ use znodes::znode::path;
 const CHROOTS_TRIED_MAX: usize = 200;
 
 /// After this time a warning says that there is no session yet, because a wrong address fails only after 18 seconds.
-const SILENT_MAX: Duration = Duration::from_secs(3);
+const WARN_AFTER: Duration = Duration::from_secs(3);
 
 /// What the first inspection found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,10 +27,10 @@ pub struct ClusterSummary {
     pub cluster_id: String,
     /// How many topics there are, including those that are being deleted.
     pub topics: u64,
-    /// Names in `/brokers/ids`; Kafka's are numbers.
+    /// The names of the live brokers' znodes in `/brokers/ids`. Kafka uses the broker id as the name.
     pub alive: Vec<String>,
-    /// Names there that belong to no session, so that no broker is behind them. They come from a restored backup or a
-    /// copy.
+    /// The names of the znodes there that belong to no session, and so to no running broker. They come from a restored
+    /// backup or a copy.
     pub ownerless: Vec<String>,
 }
 
@@ -59,13 +59,14 @@ pub(crate) async fn inspect_cluster_if_reachable(
     connector: &dyn ZkConnector,
 ) -> Result<Result<ClusterSummary, ConnectError>, Failure> {
     let mut connecting = connector.connect();
-    let connected = match timeout(SILENT_MAX, &mut connecting).await {
+    let connected = match timeout(WARN_AFTER, &mut connecting).await {
         Ok(connected) => connected,
         Err(_) => {
             tracing::warn!("no ZooKeeper session with {} yet: still trying", connector.describe());
             connecting.await
         }
     };
+
     let session = match connected {
         Ok(session) => session,
         Err(error @ ConnectError::Unreachable { .. }) => return Ok(Err(error)),
@@ -80,6 +81,7 @@ pub(crate) async fn inspect_cluster_if_reachable(
             return Err(Failure::from(error).next(step));
         }
     };
+
     let seen = inspect_zookeeper(session.as_ref(), connector.describe()).await;
     if let Err(error) = session.close().await {
         tracing::debug!("the session of the first inspection was not closed: {error}");
@@ -87,8 +89,9 @@ pub(crate) async fn inspect_cluster_if_reachable(
     seen.map(Ok)
 }
 
-async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<ClusterSummary, Failure> {
-    let read_failure = |error: ZkError| Failure::from(error).while_doing(format!("can't read ZooKeeper at {place}"));
+async fn inspect_zookeeper(session: &dyn ZkSession, connect_string: String) -> Result<ClusterSummary, Failure> {
+    let read_failure =
+        |error: ZkError| Failure::from(error).while_doing(format!("can't read ZooKeeper at {connect_string}"));
     // Without a sync the server may return data that is older than a broker's latest write.
     session.sync("/").await.map_err(read_failure)?;
     let reads = vec![
@@ -107,9 +110,11 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
     let topics = next_outcome(path::TOPICS)?;
     let alive = next_outcome(path::BROKER_IDS)?;
 
-    let Some(ReadOutcome::Data(cluster)) = cluster else { return Err(report_missing_cluster(session, &place).await) };
+    let Some(ReadOutcome::Data(cluster)) = cluster else {
+        return Err(report_missing_cluster(session, &connect_string).await);
+    };
     let cluster_id = decode_cluster_id(&cluster.data).map_err(|error| {
-        Failure::failed(format!("{} of ZooKeeper at {place} is not what Kafka writes", path::CLUSTER_ID))
+        Failure::failed(format!("{} of ZooKeeper at {connect_string} is not what Kafka writes", path::CLUSTER_ID))
             .because(&error)
             .next("repair the znode, or check that this is the brokers' ZooKeeper")
     })?;
@@ -118,11 +123,11 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
         (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
             let topics = u64::try_from(topics.stat.num_children).unwrap_or_default();
             let (alive, ownerless) = split_by_owner(session, alive).await.map_err(read_failure)?;
-            Ok(ClusterSummary { connect_string: place, cluster_id, topics, alive, ownerless })
+            Ok(ClusterSummary { connect_string, cluster_id, topics, alive, ownerless })
         }
         (topics, _) => {
             let missing = if topics.is_none() { path::TOPICS } else { path::BROKER_IDS };
-            Err(Failure::failed(format!("the Kafka cluster in ZooKeeper at {place} is incomplete"))
+            Err(Failure::failed(format!("the Kafka cluster in ZooKeeper at {connect_string} is incomplete"))
                 .why(format!("{missing} does not exist, although every broker creates it when it starts"))
                 .next("check that this is the brokers' ZooKeeper; if it is, restore it from a backup"))
         }
@@ -151,18 +156,17 @@ async fn split_by_owner(session: &dyn ZkSession, names: Vec<String>) -> Result<(
 }
 
 /// Reports what is missing, and names a cluster that is one level further down, if there is one.
-async fn report_missing_cluster(session: &dyn ZkSession, place: &str) -> Failure {
-    let failure = Failure::failed(format!("there is no Kafka cluster in ZooKeeper at {place}"))
+async fn report_missing_cluster(session: &dyn ZkSession, connect_string: &str) -> Failure {
+    let failure = Failure::failed(format!("there is no Kafka cluster in ZooKeeper at {connect_string}"))
         .why(format!("{} does not exist", path::CLUSTER_ID));
-    match find_chroots_below(session).await.unwrap_or_default() {
-        chroots if chroots.is_empty() => {
-            failure.next("check the address and the chroot: they must be those in the brokers' zookeeper.connect")
-        }
-        chroots => failure.next(format!(
-            "there is a cluster below it: add the chroot, for example {place}{}",
-            chroots.join(&format!(" or {place}"))
-        )),
+    let chroots = find_chroots_below(session).await.unwrap_or_default();
+    if chroots.is_empty() {
+        return failure.next("check the address and the chroot: they must be those in the brokers' zookeeper.connect");
     }
+    failure.next(format!(
+        "there is a cluster below it: add the chroot, for example {connect_string}{}",
+        chroots.join(&format!(" or {connect_string}"))
+    ))
 }
 
 async fn find_chroots_below(session: &dyn ZkSession) -> Result<Vec<String>, ZkError> {

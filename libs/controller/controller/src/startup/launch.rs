@@ -1,4 +1,5 @@
-//! Applies the rules of [`CheckOccasion::Launch`], whichever program starts the controller. Reads only.
+//! Applies the rules of [`CheckOccasion::Launch`] before a controller starts, both in `zk2kraft` and in any program that
+//! embeds a controller. Nothing is written.
 
 use checks::{CheckOccasion, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part, refuse};
 use diagnostics::Failure;
@@ -10,12 +11,14 @@ use znodes::znode::controller::ControllerZnode;
 use znodes::znode::path;
 
 use super::inspection::inspect_cluster;
-use super::start::{is_first_start, is_uncopied};
+use super::start::is_first_start;
 use crate::options::ControllerOptions;
 
+/// The first line of the error when a launch is refused.
 const NOT_STARTED: &str = "the controller was not started";
 
-fn describe_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
+/// The facts that follow from the options of controller `id` alone, without its log or ZooKeeper.
+fn facts_from_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
     let mut controllers = match &options.brokers {
         Some(brokers) => brokers.facts.clone(),
         None => ControllerFacts {
@@ -32,10 +35,9 @@ fn describe_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
 /// # Errors
 /// Blocked, with every reason.
 pub(crate) fn check_options(options: &ControllerOptions, id: NodeId) -> Result<(), Failure> {
-    refuse(
-        &check_part(CheckOccasion::Launch, &[FactSource::ControllerFile], &describe_options(options, id)),
-        NOT_STARTED,
-    )
+    let facts = facts_from_options(options, id);
+    let findings = check_part(CheckOccasion::Launch, &[FactSource::ControllerFile], &facts);
+    refuse(&findings, NOT_STARTED)
 }
 
 /// Applies the rules to a controller whose log has this image. Once ZooKeeper is claimed a finding is only logged,
@@ -48,40 +50,49 @@ pub(crate) async fn check_launch(
     id: NodeId,
     image: &MetadataImage,
 ) -> Result<(), Failure> {
-    let checked = match is_first_start(image, &options.settings) {
-        true => check_with_zookeeper(options, id).await,
-        false => check_options(options, id),
+    let checked = if is_first_start(image, &options.settings) {
+        check_with_zookeeper(options, id).await
+    } else {
+        check_options(options, id)
     };
     let Err(failure) = checked else { return Ok(()) };
-    let may_be_in_charge = match LogPhase::of(image) {
-        // The copy may have been interrupted.
+
+    let brokers_may_depend_on_us = match LogPhase::of(image) {
+        LogPhase::Empty => false,
+        // The log does not show whether ZooKeeper was claimed, because the copy may have been interrupted.
         LogPhase::PreMigration => may_be_claimed(options.connector.as_ref()).await,
-        _ => !is_uncopied(image),
+        LogPhase::Migration | LogPhase::PostMigration | LogPhase::None => true,
     };
-    if !may_be_in_charge {
+    if !brokers_may_depend_on_us {
         return Err(failure);
     }
+
     tracing::warn!(
         "this controller starts only because brokers may depend on it; a new one would fail with: {failure:#}"
     );
     Ok(())
 }
 
+/// Applies the rules to the options, and to the brokers that are registered in ZooKeeper.
 async fn check_with_zookeeper(options: &ControllerOptions, id: NodeId) -> Result<(), Failure> {
-    let mut facts = describe_options(options, id);
-    let seen = inspect_cluster(options.connector.as_ref()).await?;
-    facts.zookeeper.alive = seen.alive;
-    facts.zookeeper.ownerless = seen.ownerless;
+    let mut facts = facts_from_options(options, id);
+    let summary = inspect_cluster(options.connector.as_ref()).await?;
+    facts.zookeeper.alive = summary.alive;
+    facts.zookeeper.ownerless = summary.ownerless;
     facts.gathered.insert(FactSource::Registrations);
     refuse(&check(CheckOccasion::Launch, &facts), NOT_STARTED)
 }
 
-/// Whether a KRaft controller has the role in ZooKeeper, or that can't be found out.
+/// Whether a KRaft controller may hold the controller role in ZooKeeper. If `/controller` can't be read, we assume that
+/// one does, unless the znode is known not to exist.
 async fn may_be_claimed(connector: &dyn ZkConnector) -> bool {
     let Ok(session) = connector.connect().await else { return true };
     let is_claimed = match session.get_data(path::CONTROLLER).await {
         Ok(node) => ControllerZnode::decode(&node.data).is_ok_and(|controller| controller.is_kraft()),
-        Err(_) => !matches!(session.exists(path::CONTROLLER).await, Ok(None)),
+        Err(_) => {
+            let is_known_to_be_missing = matches!(session.exists(path::CONTROLLER).await, Ok(None));
+            !is_known_to_be_missing
+        }
     };
     if let Err(error) = session.close().await {
         tracing::debug!("the session that read the controller's role was not closed: {error}");

@@ -52,7 +52,7 @@ pub(crate) async fn check_secret(
     secret: Option<&PasswordSecret>,
     connector: &dyn ZkConnector,
 ) -> Result<SecretCheck, Failure> {
-    let passwords = passwords(image);
+    let passwords = find_password_keys(image);
     if image.zk_migration_state() != ZkMigrationState::Migration || passwords.is_empty() {
         return Ok(SecretCheck::Passed);
     }
@@ -63,21 +63,24 @@ pub(crate) async fn check_secret(
             .whys(names)
             .next("set password.encoder.secret in the controllers' file to the brokers' own"));
     };
+
     let session = match timeout(CONNECT_MAX, connector.connect()).await {
         Ok(Ok(session)) => session,
         Err(_) | Ok(Err(ConnectError::Unreachable { .. })) => return Ok(SecretCheck::Deferred),
         Ok(Err(error)) => return Err(Failure::from(error).while_doing("can't check password.encoder.secret")),
     };
-    let judged = find_unreadable(session.as_ref(), &passwords, secret).await;
+    let unreadable = find_unreadable(session.as_ref(), &passwords, secret).await;
     if let Err(error) = session.close().await {
         tracing::debug!("the session that read the passwords was not closed: {error}");
     }
-    match judged? {
-        unreadable if unreadable.is_empty() => Ok(SecretCheck::Passed),
-        unreadable => Err(Failure::blocked("ZooKeeper's passwords are encrypted with another secret")
-            .whys(unreadable)
-            .next("set password.encoder.secret in the controllers' file to the brokers' own")),
+
+    let unreadable = unreadable?;
+    if unreadable.is_empty() {
+        return Ok(SecretCheck::Passed);
     }
+    Err(Failure::blocked("ZooKeeper's passwords are encrypted with another secret")
+        .whys(unreadable)
+        .next("set password.encoder.secret in the controllers' file to the brokers' own"))
 }
 
 /// Runs [`check_secret`] before the first claim, if ZooKeeper was unreachable when the controller started.
@@ -85,18 +88,17 @@ pub(crate) struct DeferredSecretCheck {
     pub(crate) log: Arc<dyn MetadataLog>,
     pub(crate) secret: Option<PasswordSecret>,
     pub(crate) connector: Arc<dyn ZkConnector>,
-    /// Whether the check has passed.
-    pub(crate) fits: AtomicBool,
+    pub(crate) has_passed: AtomicBool,
 }
 
 impl DeferredSecretCheck {
     pub(crate) async fn check(&self) -> StoreResult<()> {
-        if self.fits.load(Ordering::Relaxed) {
+        if self.has_passed.load(Ordering::Relaxed) {
             return Ok(());
         }
         match check_secret(&self.log.image(), self.secret.as_ref(), self.connector.as_ref()).await {
             Ok(SecretCheck::Passed) => {
-                self.fits.store(true, Ordering::Relaxed);
+                self.has_passed.store(true, Ordering::Relaxed);
                 Ok(())
             }
             Ok(SecretCheck::Deferred) => {
@@ -114,7 +116,7 @@ impl DeferredSecretCheck {
     }
 }
 
-fn passwords(image: &MetadataImage) -> PasswordKeys<'_> {
+fn find_password_keys(image: &MetadataImage) -> PasswordKeys<'_> {
     let mut found = PasswordKeys::new();
     for (resource, entries) in image.configs() {
         let Some(znode) = znode_of(resource) else { continue };

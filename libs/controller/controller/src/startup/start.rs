@@ -16,24 +16,27 @@ use zk_session::{ReadOutcome, ZkConnector, ZkError, ZkRead, ZkSession};
 use znodes::znode::acl::{AclZnode, PatternType, ResourceType};
 use znodes::znode::path::acl_root;
 
+use crate::zookeeper_store::is_migration_enabled;
+
 /// The first line of the error when a start is refused.
-pub(super) const NOT_FIT: &str = "this controller's configuration does not fit the cluster";
+pub(super) const START_REFUSED: &str = "this controller's configuration does not fit the cluster";
 
 /// Znodes read in one request.
 const READS_PER_REQUEST: usize = 500;
 
-pub(super) fn is_uncopied(image: &MetadataImage) -> bool {
-    matches!(LogPhase::of(image), LogPhase::Empty | LogPhase::PreMigration)
+/// Whether the log has the cluster's metadata, because the copy is complete or the log was created in KRaft mode.
+fn has_cluster_metadata(image: &MetadataImage) -> bool {
+    matches!(LogPhase::of(image), LogPhase::Migration | LogPhase::PostMigration | LogPhase::None)
 }
 
 /// Whether the migration is enabled, and nothing is copied yet. With the migration disabled there may be no ZooKeeper
 /// to check.
 pub(super) fn is_first_start(image: &MetadataImage, settings: &ZkSettings) -> bool {
-    is_uncopied(image) && settings.migration_enable != Some(false)
+    !has_cluster_metadata(image) && is_migration_enabled(settings)
 }
 
-/// The facts for [`CheckOccasion::FirstStart`] and [`CheckOccasion::Start`], for a controller with this log. They come from ZooKeeper until the copy, and
-/// then from the log, because ZooKeeper may be gone by then.
+/// The facts for [`CheckOccasion::FirstStart`] and [`CheckOccasion::Start`], for a controller with this log. They come
+/// from ZooKeeper until the copy, and then from the log, because ZooKeeper may be gone by then.
 ///
 /// # Errors
 /// ZooKeeper can't be read.
@@ -55,7 +58,7 @@ pub async fn gather_start_facts(
         try_keytabs(&mut facts.controllers).await?;
     }
 
-    if !is_uncopied(image) {
+    if has_cluster_metadata(image) {
         for (id, broker) in image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker) {
             let known = broker.endpoints.iter().filter_map(|(name, endpoint)| {
                 Some((name.clone(), SecurityProtocol::of_number(endpoint.security_protocol)?))
@@ -64,7 +67,7 @@ pub async fn gather_start_facts(
         }
     }
 
-    // This may have to read every ACL znode, so it is done only for a controller without an authorizer, which needs it.
+    // This may have to read every ACL znode, so it is skipped if the controller has an authorizer and does not need it.
     if !controllers.names_authorizer {
         facts.zookeeper.guarded_resource = find_guarded_resource(image, connector.as_ref()).await?;
     }
@@ -82,7 +85,7 @@ pub fn refuse_start(facts: &ClusterFacts, image: &MetadataImage, settings: &ZkSe
     if is_first_start(image, settings) {
         found.extend(check(CheckOccasion::FirstStart, facts));
     }
-    refuse(&found, NOT_FIT)
+    refuse(&found, START_REFUSED)
 }
 
 /// Tests the keytab of each listener with Kerberos: gets a ticket from the KDC, and decrypts it with the keytab.
@@ -93,7 +96,9 @@ async fn try_keytabs(controllers: &mut ControllerFacts) -> Result<(), Failure> {
         }
         match run_blocking("the KDC was not asked", move || Ok(service.try_own_ticket())).await? {
             Ok(Ok(())) => {}
-            Ok(Err(why)) => drop(controllers.refused_keytabs.insert(name, why.to_string())),
+            Ok(Err(why)) => {
+                controllers.refused_keytabs.insert(name, why.to_string());
+            }
             Err(why) => {
                 tracing::warn!("the keytab of listener {name} was not tried: {why}");
                 controllers.unchecked.insert(format!("the keytab of listener {name}"), why.to_string());
@@ -103,11 +108,12 @@ async fn try_keytabs(controllers: &mut ControllerFacts) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Any one resource that has access control entries.
+/// The name of a resource that has access control entries, if there is any.
 async fn find_guarded_resource(image: &MetadataImage, connector: &dyn ZkConnector) -> Result<Option<String>, Failure> {
-    if !is_uncopied(image) {
+    if has_cluster_metadata(image) {
         return Ok(image.acls().iter().next().map(|(_, entry)| entry.pattern.name.to_string()));
     }
+
     let session = connector.connect().await.map_err(Failure::from)?;
     let guarded = find_guarded_znode(session.as_ref()).await;
     if let Err(error) = session.close().await {
@@ -118,15 +124,16 @@ async fn find_guarded_resource(image: &MetadataImage, connector: &dyn ZkConnecto
 
 /// A znode with access control entries, if there is one.
 async fn find_guarded_znode(session: &dyn ZkSession) -> Result<Option<String>, ZkError> {
-    let below =
+    let directories_of =
         |pattern| ResourceType::ALL.map(|resource_type| format!("{}/{}", acl_root(pattern), resource_type.directory()));
-    let directories = PatternType::ALL.map(below).concat();
+    let directories = PatternType::ALL.map(directories_of).concat();
     let listed = session.multi_read(directories.iter().cloned().map(ZkRead::Children).collect()).await?;
     let mut resources = Vec::new();
     for (directory, outcome) in directories.iter().zip(listed) {
         let ReadOutcome::Children(names) = outcome else { continue };
         resources.extend(names.iter().map(|name| format!("{directory}/{name}")));
     }
+
     for chunk in resources.chunks(READS_PER_REQUEST) {
         let found = session.multi_read(chunk.iter().cloned().map(ZkRead::Data).collect()).await?;
         let with_entries = chunk.iter().zip(found).find(|(_, outcome)| match outcome {
@@ -278,7 +285,7 @@ mod tests {
                     },
                     ..ClusterFacts::default()
                 };
-                refuse(&checks::check_part(CheckOccasion::Start, &[FactSource::AccessControl], &facts), NOT_FIT)
+                refuse(&checks::check_part(CheckOccasion::Start, &[FactSource::AccessControl], &facts), START_REFUSED)
             };
             assert_eq!(checked.is_err(), refused, "case {at}");
             let Err(failure) = checked else { continue };

@@ -8,7 +8,9 @@
 //! | between the order and the claim, and is not gone by then | the topic is copied, and the mark becomes an ignored request |
 //!
 //! No check can rule out the last row, because a client may delete a topic at any moment.
-//! Brokers with migration settings need no order: the claim waits for every broker with a replica, also of a marked topic.
+//!
+//! Brokers with migration settings are taken over without an order. The claim then waits for every broker that has a
+//! replica, even if that belongs to a marked topic.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,7 +34,8 @@ pub async fn find_stuck_deletions(store: &ZkStore) -> Result<BTreeSet<String>> {
     let mut stuck = list_marked_topics(store).await?;
     while !stuck.is_empty() && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
-        stuck = &stuck & &list_marked_topics(store).await?;
+        let still_marked = list_marked_topics(store).await?;
+        stuck.retain(|topic| still_marked.contains(topic));
     }
     Ok(stuck)
 }

@@ -70,7 +70,7 @@ pub(crate) struct TakeoverRollback {
 
 /// Everything that a takeover needs.
 pub(crate) struct TakeoverContext {
-    pub(crate) own: NodeId,
+    pub(crate) own_id: NodeId,
     pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) handle: MigrationHandle,
     pub(crate) service: Arc<BrokerService>,
@@ -94,9 +94,9 @@ struct OrderProgress {
     /// crashed is no longer in `/brokers/ids`, but must still fail the proof.
     alive: BTreeSet<NodeId>,
     /// When the proof of a trial succeeded.
-    proved: Option<Instant>,
+    proved_at: Option<Instant>,
     /// When the last attempt to give the role back failed.
-    failed_rollback: Option<Instant>,
+    rollback_failed_at: Option<Instant>,
     /// The reasons for a rollback that has stopped the migration and then failed. Once this is set, only the rollback
     /// is retried.
     rollback_reasons: Option<Vec<String>>,
@@ -111,8 +111,8 @@ impl OrderProgress {
             last_checked_at: Instant::now(),
             spent: TimeSpent::default(),
             alive: BTreeSet::new(),
-            proved: None,
-            failed_rollback: None,
+            proved_at: None,
+            rollback_failed_at: None,
             rollback_reasons: None,
         }
     }
@@ -135,7 +135,7 @@ impl TakeoverContext {
 
             // Topic deletions are paused until the takeover is proved. Followers do this too, so that it is already in
             // effect when one of them is elected.
-            let is_trial_proved = last.as_ref().is_some_and(|progress| progress.proved.is_some());
+            let is_trial_proved = last.as_ref().is_some_and(|progress| progress.proved_at.is_some());
             let is_unproved = standing.as_ref().is_some_and(|standing| !standing.proved) && !is_trial_proved;
             self.rollback_context.turns.deletions_paused.send_replace(is_unproved);
 
@@ -159,9 +159,12 @@ impl TakeoverContext {
                 Some(progress) if progress.order == standing.order && progress.epoch == epoch => progress,
                 _ => OrderProgress::new(standing.order, epoch),
             };
-            let is_due = progress.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER);
-            if is_due && self.advance(&mut progress).await {
-                return;
+            let is_due = progress.rollback_failed_at.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER);
+            if is_due {
+                let has_ended = self.advance(&mut progress).await;
+                if has_ended {
+                    return;
+                }
             }
             last = Some(progress);
         }
@@ -180,7 +183,7 @@ impl TakeoverContext {
     /// unfinished rollback, but the leader must still finish it.
     async fn wait_for_leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
         let leadership = self.log.wait_for_leadership(None).await.ok()?;
-        if leadership.leader != Some(self.own) {
+        if leadership.leader != Some(self.own_id) {
             return None;
         }
         if leadership.active || self.rollback_context.has_begun() { Some(leadership.epoch) } else { None }
@@ -194,10 +197,11 @@ impl TakeoverContext {
         if self.rollback_context.has_begun() {
             // The rollback must be finished whatever the brokers show now, because no later leader could become active
             // on the sealed log.
-            let mut lacks = self.lacks(progress);
+            let mut lacks = self.list_missing_evidence(progress);
             lacks.push("the controllers had already begun to give the role back to the brokers".to_owned());
             return self.roll_back(progress, lacks).await;
         }
+
         // The migration may not know the order yet, because the operator may have given it to an earlier leader.
         if !progress.is_order_sent
             && self.handle.take_over(progress.epoch, progress.order.without.clone()).await.is_err()
@@ -205,10 +209,11 @@ impl TakeoverContext {
             return true;
         }
         progress.is_order_sent = true;
+
         let state = self.read_state(progress);
         match decide_next_step(&progress.order, state) {
             TakeoverStep::Wait => {}
-            TakeoverStep::Proved if progress.order.trial_seconds.is_some() => progress.proved = Some(Instant::now()),
+            TakeoverStep::Proved if progress.order.trial_seconds.is_some() => progress.proved_at = Some(Instant::now()),
             TakeoverStep::Proved => self.mark_proved(progress).await,
             TakeoverStep::GiveUp => return self.give_up(progress).await,
             TakeoverStep::RollBack(lacks) => {
@@ -226,19 +231,20 @@ impl TakeoverContext {
             progress.alive.clear();
         }
         progress.alive.extend(status.brokers.keys());
+
         let activity = TakeoverActivity::of(&status);
         progress.spent.add_time(activity, progress.last_checked_at.elapsed());
         progress.last_checked_at = Instant::now();
         TakeoverState {
             activity,
             spent: progress.spent,
-            lacks: self.lacks(progress),
-            proved: progress.proved.map(|at| at.elapsed()),
+            lacks: self.list_missing_evidence(progress),
+            proved: progress.proved_at.map(|at| at.elapsed()),
         }
     }
 
     /// The evidence that brokers have not given yet, except for the brokers that the order leaves out.
-    fn lacks(&self, progress: &OrderProgress) -> Vec<String> {
+    fn list_missing_evidence(&self, progress: &OrderProgress) -> Vec<String> {
         let image = self.log.image();
         let evidence = self.service.evidence();
         proof::describe_missing_proof(
@@ -246,12 +252,13 @@ impl TakeoverContext {
             evidence.as_ref(),
             &progress.alive,
             &progress.order.without,
-            self.own,
+            self.own_id,
             Instant::now(),
         )
     }
 
-    /// Marks the order as done. It stays in the log only if brokers were left out, to remember them.
+    /// Marks the order as done. It stays in the log only if later leaders need it, to know which brokers were left out
+    /// or that an old release needs the agent.
     async fn mark_proved(&self, progress: &OrderProgress) {
         let Some(standing) = StoredOrder::of(&*self.log).filter(|standing| standing.order == progress.order) else {
             return;
@@ -280,15 +287,16 @@ impl TakeoverContext {
         }
     }
 
-    /// Ends an order with which the migration does not get as far as dual-write. It must not be carried out hours
-    /// later, when the operator no longer expects it, and brokers whose controller role was taken must not be left
-    /// without a controller.
+    /// Ends an order because the migration does not reach dual-write. The order must not be carried out hours later,
+    /// when the operator no longer expects it, and brokers whose controller role was taken must not be left without a
+    /// controller. Returns whether there is nothing left to control.
     async fn give_up(&self, progress: &mut OrderProgress) -> bool {
         let status = self.handle.watch().borrow().clone();
         let mut why = reasons_of(&status);
         if why.is_empty() {
             why.push(format!("the migration has been in state {} for too long", status.state));
         }
+
         // If the order is not withdrawn below, it must be passed to the migration again.
         progress.is_order_sent = false;
         // From here on nothing new is claimed.
@@ -297,6 +305,7 @@ impl TakeoverContext {
         if state != status.state {
             return false;
         }
+
         match self.rollback_context.has_claimed_zookeeper().await {
             Ok(true) if has_waited_for_zookeeper(&status) => progress.spent.waiting = Duration::ZERO,
             Ok(true) => return self.roll_back(progress, why).await,
@@ -326,7 +335,8 @@ impl TakeoverContext {
                 true
             }
             Err(failure) => {
-                if self.handle.watch().has_changed().is_err() {
+                let has_migration_stopped = self.handle.watch().has_changed().is_err();
+                if has_migration_stopped {
                     progress.rollback_reasons = Some(lacks.clone());
                 }
                 self.note_failed_rollback(progress, lacks, &failure);
@@ -342,6 +352,6 @@ impl TakeoverContext {
         let mut why = vec![failure.what().to_owned()];
         why.extend_from_slice(failure.reasons());
         self.outcome.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why, codes }));
-        progress.failed_rollback = Some(Instant::now());
+        progress.rollback_failed_at = Some(Instant::now());
     }
 }

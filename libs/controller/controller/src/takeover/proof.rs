@@ -9,9 +9,9 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use tokio::time::Instant;
 
-use crate::report::served_brokers::{list_lacks, report_served_brokers};
+use crate::report::served_brokers::{list_evidence_obstacles, report_served_brokers};
 
-/// Describes, in sentences, all the evidence that controller `own` still needs. It needs some from every broker in
+/// Describes, in sentences, all the evidence that controller `own_id` still needs. It needs some from every broker in
 /// ZooKeeper mode that runs, that has replicas, or that it has `seen` since the order, except for those in `without`.
 /// `evidence` covers the brokers in `/brokers/ids`; it is `None` while they are unknown.
 pub(crate) fn describe_missing_proof(
@@ -19,15 +19,18 @@ pub(crate) fn describe_missing_proof(
     evidence: Option<&BTreeMap<NodeId, BrokerEvidence>>,
     seen: &BTreeSet<NodeId>,
     without: &BTreeSet<NodeId>,
-    own: NodeId,
+    own_id: NodeId,
     now: Instant,
 ) -> Vec<String> {
     let Some(evidence) = evidence else { return vec![RollObstacle::BrokersUnknown.to_string()] };
+
     let is_in_kraft_mode = |id| image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker);
     let expected: BTreeSet<NodeId> = image.topics().tally().brokers().chain(seen.iter().copied()).collect();
     let gone =
         expected.into_iter().filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(*id) && !without.contains(id));
-    let unserved = list_lacks(&report_served_brokers(evidence, own, image.position().end_offset, now), without);
+    let unserved =
+        list_evidence_obstacles(&report_served_brokers(evidence, own_id, image.position().end_offset, now), without);
+
     let mut lacks: Vec<_> = unserved.iter().map(ToString::to_string).collect();
     lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
     if lacks.is_empty() {

@@ -18,40 +18,40 @@ use std::time::Duration;
 use control_protocol::TakeoverRequest;
 use migration::{DriverDecision, DriverState, MigrationStatus};
 
-/// How long the migration may wait after the order. Whatever has not passed by then needs an operator.
-const WAITS_MAX: Duration = Duration::from_secs(60);
+/// How long the migration may wait after the order. A problem that has not cleared by then needs an operator.
+const WAITING_MAX: Duration = Duration::from_secs(60);
 
 /// How long the copy may take, even for the largest cluster.
-const COPIES_MAX: Duration = Duration::from_secs(3600);
+const COPYING_MAX: Duration = Duration::from_secs(3600);
 
 /// If ZooKeeper becomes unreachable during the proof, it is claimed again, and the brokers get the full time for a new
 /// proof. All attempts together may take at most this many times as long.
 const CLAIMS_MAX: u32 = 5;
 
-/// What the migration does about a takeover.
+/// What the migration is doing during a takeover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TakeoverActivity {
     /// Waits for a transient problem to clear.
-    Waits,
+    Waiting,
     /// Rehearses the copy, claims, copies, or sends the metadata to the brokers.
-    Copies,
+    Copying,
     /// Writes every change to the log and to ZooKeeper.
-    Writes,
+    DualWriting,
     /// Can't go on by itself.
-    Nothing,
+    Stuck,
 }
 
 impl TakeoverActivity {
     pub(crate) fn of(status: &MigrationStatus) -> Self {
         match status.state {
-            DriverState::WaitForBrokers if status.reason.is_none() => Self::Copies,
+            DriverState::WaitForBrokers if status.reason.is_none() => Self::Copying,
             DriverState::BecomeController
             | DriverState::ZkMigration
             | DriverState::SyncKRaftToZk
-            | DriverState::KRaftControllerToBrokerComm => Self::Copies,
-            DriverState::DualWrite => Self::Writes,
-            DriverState::Blocked | DriverState::ZkGoverned => Self::Nothing,
-            _ => Self::Waits,
+            | DriverState::KRaftControllerToBrokerComm => Self::Copying,
+            DriverState::DualWrite => Self::DualWriting,
+            DriverState::Blocked | DriverState::ZkGoverned => Self::Stuck,
+            _ => Self::Waiting,
         }
     }
 }
@@ -67,28 +67,36 @@ pub(crate) fn has_waited_for_zookeeper(status: &MigrationStatus) -> bool {
 /// How long a leader has spent on each activity. A failed attempt does not reset the time, so that retries come to an end.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct TimeSpent {
-    /// Waiting and copying since the last dual-write.
+    /// The time spent waiting since dual-write last ran.
     pub(crate) waiting: Duration,
+    /// The time spent copying since dual-write last ran.
     pub(crate) copying: Duration,
-    /// Dual-write since the last claim, and in all.
+    /// The time spent in dual-write since the last claim.
     pub(crate) writing: Duration,
-    pub(crate) ever_writing: Duration,
+    /// The time spent in dual-write over all claims.
+    pub(crate) total_writing: Duration,
 }
 
 impl TimeSpent {
     /// Adds the time since the last check.
     pub(crate) fn add_time(&mut self, activity: TakeoverActivity, time: Duration) {
         match activity {
-            TakeoverActivity::Waits => self.waiting += time,
-            TakeoverActivity::Copies => self.copying += time,
-            TakeoverActivity::Writes => {
-                self.ever_writing += time;
-                *self = Self { writing: self.writing + time, ever_writing: self.ever_writing, ..Self::default() };
-                return;
+            TakeoverActivity::Waiting => {
+                self.waiting += time;
+                self.writing = Duration::ZERO;
             }
-            TakeoverActivity::Nothing => {}
+            TakeoverActivity::Copying => {
+                self.copying += time;
+                self.writing = Duration::ZERO;
+            }
+            TakeoverActivity::DualWriting => {
+                self.writing += time;
+                self.total_writing += time;
+                self.waiting = Duration::ZERO;
+                self.copying = Duration::ZERO;
+            }
+            TakeoverActivity::Stuck => self.writing = Duration::ZERO,
         }
-        self.writing = Duration::ZERO;
     }
 }
 
@@ -120,21 +128,24 @@ pub(crate) enum TakeoverStep {
 /// Decides the next step by the table above.
 pub(crate) fn decide_next_step(order: &TakeoverRequest, state: TakeoverState) -> TakeoverStep {
     let TakeoverState { activity, spent, lacks, proved } = state;
-    match (activity, proved, order.trial()) {
-        (TakeoverActivity::Nothing, ..) => TakeoverStep::GiveUp,
-        (TakeoverActivity::Waits, ..) if spent.waiting >= WAITS_MAX => TakeoverStep::GiveUp,
-        (TakeoverActivity::Copies, ..) if spent.copying >= COPIES_MAX => TakeoverStep::GiveUp,
-        (TakeoverActivity::Waits | TakeoverActivity::Copies, ..) => TakeoverStep::Wait,
-        (TakeoverActivity::Writes, Some(proved), Some(trial)) if proved >= trial => TakeoverStep::RollBack(lacks),
-        (TakeoverActivity::Writes, Some(_), _) => TakeoverStep::Wait,
-        (TakeoverActivity::Writes, None, _) if lacks.is_empty() => TakeoverStep::Proved,
-        (TakeoverActivity::Writes, None, _)
-            if spent.writing >= order.within() || spent.ever_writing >= order.within() * CLAIMS_MAX =>
-        {
-            TakeoverStep::RollBack(lacks)
-        }
-        (TakeoverActivity::Writes, None, _) => TakeoverStep::Wait,
+    match activity {
+        TakeoverActivity::Stuck => return TakeoverStep::GiveUp,
+        TakeoverActivity::Waiting if spent.waiting >= WAITING_MAX => return TakeoverStep::GiveUp,
+        TakeoverActivity::Copying if spent.copying >= COPYING_MAX => return TakeoverStep::GiveUp,
+        TakeoverActivity::Waiting | TakeoverActivity::Copying => return TakeoverStep::Wait,
+        TakeoverActivity::DualWriting => {}
     }
+
+    if let Some(time_since_proof) = proved {
+        let is_trial_over = order.trial().is_some_and(|trial| time_since_proof >= trial);
+        return if is_trial_over { TakeoverStep::RollBack(lacks) } else { TakeoverStep::Wait };
+    }
+    if lacks.is_empty() {
+        return TakeoverStep::Proved;
+    }
+
+    let is_proof_overdue = spent.writing >= order.within() || spent.total_writing >= order.within() * CLAIMS_MAX;
+    if is_proof_overdue { TakeoverStep::RollBack(lacks) } else { TakeoverStep::Wait }
 }
 
 #[cfg(test)]
@@ -148,11 +159,11 @@ mod tests {
     #[test]
     fn each_row_of_the_table_before_both_sides_are_written() {
         for (what, does, seconds, expected) in [
-            ("it can't go on", TakeoverActivity::Nothing, 0, TakeoverStep::GiveUp),
-            ("it waits", TakeoverActivity::Waits, 59, TakeoverStep::Wait),
-            ("it waits too long", TakeoverActivity::Waits, 60, TakeoverStep::GiveUp),
-            ("it copies", TakeoverActivity::Copies, 3599, TakeoverStep::Wait),
-            ("it copies too long", TakeoverActivity::Copies, 3600, TakeoverStep::GiveUp),
+            ("it can't go on", TakeoverActivity::Stuck, 0, TakeoverStep::GiveUp),
+            ("it waits", TakeoverActivity::Waiting, 59, TakeoverStep::Wait),
+            ("it waits too long", TakeoverActivity::Waiting, 60, TakeoverStep::GiveUp),
+            ("it copies", TakeoverActivity::Copying, 3599, TakeoverStep::Wait),
+            ("it copies too long", TakeoverActivity::Copying, 3600, TakeoverStep::GiveUp),
         ] {
             let mut spent = TimeSpent::default();
             spent.add_time(does, Duration::from_secs(seconds));
@@ -168,7 +179,7 @@ mod tests {
         let go = TakeoverRequest::default();
         let trial = TakeoverRequest { trial_seconds: Some(30), ..TakeoverRequest::default() };
         let moment = |written: u64, lacks: &[String], proved: Option<u64>| TakeoverState {
-            activity: TakeoverActivity::Writes,
+            activity: TakeoverActivity::DualWriting,
             spent: TimeSpent { writing: Duration::from_secs(written), ..TimeSpent::default() },
             lacks: lacks.to_vec(),
             proved: proved.map(Duration::from_secs),
@@ -193,27 +204,27 @@ mod tests {
         let second = Duration::from_secs(1);
         let mut spent = TimeSpent::default();
         for _ in 0..10 {
-            spent.add_time(TakeoverActivity::Waits, second);
-            spent.add_time(TakeoverActivity::Copies, second);
+            spent.add_time(TakeoverActivity::Waiting, second);
+            spent.add_time(TakeoverActivity::Copying, second);
         }
         assert_eq!(spent, TimeSpent { waiting: second * 10, copying: second * 10, ..TimeSpent::default() });
-        spent.add_time(TakeoverActivity::Writes, second);
+        spent.add_time(TakeoverActivity::DualWriting, second);
         assert_eq!(
             spent,
-            TimeSpent { writing: second, ever_writing: second, ..TimeSpent::default() },
+            TimeSpent { writing: second, total_writing: second, ..TimeSpent::default() },
             "what it waited for has passed"
         );
         for _ in 0..299 {
-            let moment = TakeoverState { activity: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
+            let moment = TakeoverState { activity: TakeoverActivity::DualWriting, spent, lacks: lacks(), proved: None };
             assert_eq!(
                 decide_next_step(&TakeoverRequest::default(), moment),
                 TakeoverStep::Wait,
                 "each claim has its own time"
             );
-            spent.add_time(TakeoverActivity::Waits, second);
-            spent.add_time(TakeoverActivity::Writes, second);
+            spent.add_time(TakeoverActivity::Waiting, second);
+            spent.add_time(TakeoverActivity::DualWriting, second);
         }
-        let moment = TakeoverState { activity: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
+        let moment = TakeoverState { activity: TakeoverActivity::DualWriting, spent, lacks: lacks(), proved: None };
         assert_eq!(
             decide_next_step(&TakeoverRequest::default(), moment),
             TakeoverStep::RollBack(lacks()),

@@ -19,7 +19,7 @@ use metadata_core::log::METADATA_TOPIC;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::left_behind::{ControllerProbe, KafkasLog, LeftBehindDirectory};
+use super::left_behind::{ControllerProbe, LeftBehindDirectory, LogComparison};
 
 /// A running controller answers all requests within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
@@ -40,26 +40,26 @@ pub(super) struct ControllerQuery<'a> {
 }
 
 impl<'a> ControllerQuery<'a> {
-    /// Connects as Kafka's controllers do among themselves, by the file with which the one in this directory would
-    /// start.
+    /// Prepares to connect in the same way as Kafka's controllers connect to each other. `file` is the configuration
+    /// with which Kafka's controller would start in the local directory.
     ///
     /// # Errors
     /// A key of that file can't be used: which one, and why.
-    pub(super) fn of(file: &Properties, here: &'a LeftBehindDirectory) -> Result<Self, ChannelError> {
+    pub(super) fn of(file: &Properties, local_directory: &'a LeftBehindDirectory) -> Result<Self, ChannelError> {
         let (protocol, security) = inter_controller_security(file)?;
-        Ok(Self { protocol, security, local_directory: here })
+        Ok(Self { protocol, security, local_directory })
     }
 
     /// Finds out what answers at this address.
     pub(super) async fn ask(&self, address: &str) -> ControllerProbe {
-        let asked = timeout(ANSWERED_WITHIN, self.answer(address)).await;
+        let asked = timeout(ANSWERED_WITHIN, self.probe(address)).await;
         let answer = asked.unwrap_or_else(|_| {
             Err(ChannelError::transient(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))
         });
         answer.unwrap_or_else(|reason| ControllerProbe::NoAnswer(format!("{address}: {reason}")))
     }
 
-    async fn answer(&self, address: &str) -> Result<ControllerProbe, ChannelError> {
+    async fn probe(&self, address: &str) -> Result<ControllerProbe, ChannelError> {
         let (host, port) = address.rsplit_once(':').ok_or_else(|| ChannelError::transient("it is not HOST:PORT"))?;
         let endpoint = ListenerEndpoint {
             host: host.trim_start_matches('[').trim_end_matches(']').to_owned(),
@@ -67,9 +67,10 @@ impl<'a> ControllerQuery<'a> {
             security_protocol: self.protocol.number(),
         };
         let mut connection = BrokerConnection::open(&endpoint, &self.security, self.local_directory.node_id).await?;
-        let known = connection.ask(&ApiVersionsRequest::default(), API_VERSIONS).await?;
+
+        let versions = connection.ask(&ApiVersionsRequest::default(), API_VERSIONS).await?;
         // Only Kafka's controllers support `Vote` (KIP-595), because ours have their own protocol for elections.
-        if !known.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16) {
+        if !versions.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16) {
             return Ok(ControllerProbe::Ours);
         }
 
@@ -78,7 +79,7 @@ impl<'a> ControllerQuery<'a> {
             .with_partitions(vec![PartitionData::default()]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
         let quorum = connection.ask(&request, DESCRIBE_QUORUM).await?;
-        check_authorized("DescribeQuorum", quorum.error_code)?;
+        check_error_code("DescribeQuorum", quorum.error_code)?;
         let partition = quorum.topics.first().and_then(|topic| topic.partitions.first());
         // A controller that does not lead answers with an error. A leader has no high watermark until a majority
         // follows it.
@@ -99,10 +100,10 @@ impl<'a> ControllerQuery<'a> {
         &self,
         connection: &mut BrokerConnection,
         leader_epoch: KRaftLeaderEpoch,
-    ) -> Result<Option<KafkasLog>, ChannelError> {
+    ) -> Result<Option<LogComparison>, ChannelError> {
         let end = self.local_directory.end;
         if end.epoch > leader_epoch {
-            return Ok(Some(KafkasLog::LacksTheEnd));
+            return Ok(Some(LogComparison::LacksOurEnd));
         }
         let next = FetchPartition::default()
             .with_current_leader_epoch(leader_epoch.0)
@@ -120,11 +121,12 @@ impl<'a> ControllerQuery<'a> {
     }
 }
 
-fn interpret_fetch_response(answer: &FetchResponse) -> Result<Option<KafkasLog>, ChannelError> {
+fn interpret_fetch_response(answer: &FetchResponse) -> Result<Option<LogComparison>, ChannelError> {
     if answer.error_code == KafkaError::InconsistentClusterId.code() {
-        return Ok(Some(KafkasLog::OfAnotherCluster));
+        return Ok(Some(LogComparison::OfAnotherCluster));
     }
-    check_authorized("Fetch", answer.error_code)?;
+    check_error_code("Fetch", answer.error_code)?;
+
     let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
     let partition = partition.ok_or_else(|| ChannelError::transient("it answers Fetch without the metadata log"))?;
     let no_longer_leads =
@@ -132,15 +134,16 @@ fn interpret_fetch_response(answer: &FetchResponse) -> Result<Option<KafkasLog>,
     if no_longer_leads.iter().any(|error| error.code() == partition.error_code) {
         return Ok(None);
     }
-    check_authorized("Fetch", partition.error_code)?;
+    check_error_code("Fetch", partition.error_code)?;
+
     // If the leader answers with a snapshot, the local log is so old that Kafka's no longer reaches back to its end.
     // That does not count as a difference.
     let differs = partition.diverging_epoch != fetch_response::EpochEndOffset::default();
-    let log = if differs { KafkasLog::LacksTheEnd } else { KafkasLog::ExtendsOurs };
+    let log = if differs { LogComparison::LacksOurEnd } else { LogComparison::ExtendsOurs };
     Ok(Some(log))
 }
 
-fn check_authorized(request: &str, code: i16) -> Result<(), ChannelError> {
+fn check_error_code(request: &str, code: i16) -> Result<(), ChannelError> {
     if code == 0 {
         return Ok(());
     }

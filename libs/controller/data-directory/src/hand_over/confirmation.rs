@@ -22,8 +22,8 @@ use crate::on_disk::{LogOnDisk, is_cleaned_past};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Reading a large log takes seconds, on the machine where Kafka's controller has just started. So the next reading begins
-/// only after this many times as long as the last one took.
+/// Reading a large log takes seconds, and competes with Kafka's controller, which has just started on this machine. So
+/// the interval between two readings is this multiple of the time that the last one took.
 const READING_INTERVAL_FACTOR: u32 = 10;
 
 /// How many partitions a failure names.
@@ -75,6 +75,7 @@ impl HandOverBaseline {
         if elected_by.is_empty() {
             return Ok(());
         }
+
         let configured: BTreeSet<NodeId> = configured.0.into_keys().collect();
         if elected_by.iter().copied().collect::<BTreeSet<_>>() == configured {
             return Ok(());
@@ -126,7 +127,7 @@ pub async fn confirm_hand_over(
 
     let (leader, epoch) = loop {
         match before.read_new_leader() {
-            Some(led) => break led,
+            Some(leader_and_epoch) => break leader_and_epoch,
             None if Instant::now() > deadline => {
                 return Err(Failure::failed("Apache Kafka's controllers do not lead")
                     .why(format!(
@@ -144,6 +145,7 @@ pub async fn confirm_hand_over(
     let led_after_seconds = began.elapsed().as_secs_f64();
     before.check_voters(leader)?;
     before.check_unchanged()?;
+
     let expected = match before.image {
         Some(image) => image,
         None => LogOnDisk::read(directory, None)?.image,
@@ -153,7 +155,8 @@ pub async fn confirm_hand_over(
     Ok(HandOverOutcome { leader: leader.0, epoch, led_after_seconds, partitions, partitions_online })
 }
 
-/// Returns the first answer of a broker that lacks none of the leaders in `before`.
+/// Asks the brokers for their metadata until every partition that had a leader in `before`, and still exists, has one
+/// again. Returns that answer.
 async fn wait_for_leaders(
     directory: &Path,
     before: &MetadataImage,
@@ -190,6 +193,7 @@ async fn wait_for_leaders(
             return Err(failure);
         }
         sleep(POLL_INTERVAL).await;
+
         let began = Instant::now();
         if began >= next_reading {
             // Topics may have been deleted, and brokers replaced. Kafka is writing these files, so a single read can fail.
@@ -201,8 +205,8 @@ async fn wait_for_leaders(
     }
 }
 
-/// The names of the partitions that had a leader `before`, still exist `now`, and have no leader in a broker's answer. That
-/// a topic is missing from the answer does not show that it is deleted.
+/// The names of the partitions that had a leader `before`, still exist `now`, and have no leader in a broker's answer.
+/// Only `now` says which topics are deleted, because a topic can be missing from the answer for other reasons.
 fn list_leaderless(before: &TopicsImage, now: &TopicsImage, answer: &MetadataResponse) -> Vec<String> {
     let led = BTreeSet::from_iter(list_led_partitions(answer));
     let lost = before.all_partitions().filter(|(key, partition)| partition.leader.is_some() && !led.contains(key));
@@ -226,8 +230,8 @@ fn choose_endpoints<'a>(
     chosen
 }
 
-/// Fetches the metadata from the first broker that answers. Of that broker's answers the one with the most topics
-/// counts, because on some listeners our user may not see all topics.
+/// Fetches the metadata from the first broker that answers. Our user may not see all topics on some listeners, so if
+/// topics are missing, the broker's other listeners are tried too, and the answer with the most topics is returned.
 async fn fetch_metadata(
     image: &MetadataImage,
     security: &ChannelSecurity,

@@ -32,8 +32,9 @@ pub struct HandOverRecord {
     pub taken_back: bool,
 }
 
-fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
-    let what = format!("can't {what} {}", path.display());
+/// Returns a function for `map_err` that reports "can't VERB PATH".
+fn io_failure(verb: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
+    let what = format!("can't {verb} {}", path.display());
     move |error| {
         Failure::failed(what.clone())
             .because(&error)
@@ -50,7 +51,7 @@ impl HandOverRecord {
         let path = set_aside_dir(data_dir).join(RECORD_FILE);
         match fs::read(&path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-            Err(error) => Err(failed("read", &path)(error)),
+            Err(error) => Err(io_failure("read", &path)(error)),
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
                 Failure::damaged(format!("{} is damaged", path.display()))
                     .because(&error)
@@ -88,13 +89,15 @@ impl HandOverRecord {
 
         let record = Self::capture(data_dir)?;
         record.write(data_dir)?;
-        for entry in fs::read_dir(data_dir).map_err(failed("read", data_dir))? {
-            let entry = entry.map_err(failed("read", data_dir))?;
+
+        for entry in fs::read_dir(data_dir).map_err(io_failure("read", data_dir))? {
+            let entry = entry.map_err(io_failure("read", data_dir))?;
             // Damaged caches that were set aside have the same prefix.
             if entry.file_name().to_string_lossy().starts_with(CACHE_DIR) {
-                remove(&entry.path())?;
+                remove_folder(&entry.path())?;
             }
         }
+
         move_to(&data_dir.join(RAFT_DIR), &set_aside_dir(data_dir).join(RAFT_DIR))?;
         move_to(&data_dir.join(AUDIT_FILE), &set_aside_dir(data_dir).join(AUDIT_FILE))?;
         Ok(record)
@@ -112,11 +115,13 @@ impl HandOverRecord {
         Self::check_take_back(data_dir)?;
         let _hold = DirectoryHold::take(data_dir)?;
         let was_handed_over = is_handed_over(data_dir);
+
         let record = match Self::read(data_dir)? {
             Some(record) => record,
             None => Self::capture(data_dir)?,
         };
         Self { taken_back: true, ..record }.write(data_dir)?;
+
         move_to(&set_aside_dir(data_dir).join(AUDIT_FILE), &data_dir.join(AUDIT_FILE))?;
         move_to(&set_aside_dir(data_dir).join(RAFT_DIR), &data_dir.join(RAFT_DIR))?;
         Ok(was_handed_over)
@@ -159,15 +164,15 @@ impl HandOverRecord {
     /// # Errors
     /// The record can't be removed.
     pub(crate) fn forget(data_dir: &Path) -> Result<(), Failure> {
-        remove(&set_aside_dir(data_dir))
+        remove_folder(&set_aside_dir(data_dir))
     }
 
     fn write(&self, data_dir: &Path) -> Result<(), Failure> {
         let folder = set_aside_dir(data_dir);
-        fs::create_dir_all(&folder).map_err(failed("make", &folder))?;
+        fs::create_dir_all(&folder).map_err(io_failure("make", &folder))?;
         let path = folder.join(RECORD_FILE);
         let text = serde_json::to_string_pretty(self).unwrap_or_default();
-        write_private(&path, &text).map_err(failed("write", &path))
+        write_private(&path, &text).map_err(io_failure("write", &path))
     }
 }
 
@@ -181,9 +186,9 @@ fn read_epoch(data_dir: &Path) -> Result<KRaftLeaderEpoch, Failure> {
 }
 
 /// Removes a folder, if it is there.
-fn remove(folder: &Path) -> Result<(), Failure> {
+fn remove_folder(folder: &Path) -> Result<(), Failure> {
     match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("remove", folder)(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_failure("remove", folder)(error)),
         _ => Ok(()),
     }
 }
@@ -191,7 +196,7 @@ fn remove(folder: &Path) -> Result<(), Failure> {
 /// Moves a file or a folder within one file system, if it is there.
 fn move_to(from: &Path, to: &Path) -> Result<(), Failure> {
     match fs::rename(from, to) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("move", from)(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_failure("move", from)(error)),
         _ => Ok(()),
     }
 }

@@ -62,16 +62,16 @@ pub(super) enum ControllerProbe {
     /// One of Kafka's controllers, which does not lead.
     KafkaNonLeader,
     /// One of Kafka's controllers, which leads: its voters, and how its log compares with the one here.
-    KafkaLeader(BTreeSet<NodeId>, KafkasLog),
+    KafkaLeader(BTreeSet<NodeId>, LogComparison),
 }
 
 /// How the log of Kafka's leader compares with the one here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum KafkasLog {
+pub(super) enum LogComparison {
     /// It contains the local log, and continues from its end.
     ExtendsOurs,
-    /// It has other records at that place, or none.
-    LacksTheEnd,
+    /// It has other records at the end of the local log, or does not reach that far.
+    LacksOurEnd,
     /// It belongs to another cluster.
     OfAnotherCluster,
 }
@@ -102,9 +102,9 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
         .map_err(|error: kafka_config::ConfigError| unreadable(error.to_string()))?;
 
     let others: BTreeMap<_, _> = voters.0.iter().filter(|(id, _)| **id != data_dir.node_id).collect();
-    let elected = read_quorum_state(&data_dir.path)?.voters;
+    let former_voters = read_quorum_state(&data_dir.path)?.voters;
     if others.is_empty()
-        && let Some(other) = elected.iter().find(|id| **id != data_dir.node_id)
+        && let Some(other) = former_voters.iter().find(|id| **id != data_dir.node_id)
     {
         return Err(unreadable(format!("its {VOTERS} names no other voter, but controller {other} was one")));
     }
@@ -132,7 +132,7 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
     loop {
         let asked = others.iter().map(|(id, address)| async { (**id, query.ask(address).await) });
         let answers: BTreeMap<NodeId, ControllerProbe> = futures::future::join_all(asked).await.into_iter().collect();
-        // They elect a leader as soon as a majority has started.
+        // Kafka's controllers elect a leader as soon as a majority has started.
         let may_be_electing = answers.values().any(|answer| *answer == ControllerProbe::KafkaNonLeader)
             && !answers.values().any(|answer| matches!(answer, ControllerProbe::KafkaLeader(..)));
         if !may_be_electing || Instant::now() > deadline {
@@ -157,20 +157,20 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
     };
 
     if answers.is_empty() {
-        return match is_finalized {
-            true => Ok(()),
-            false => Err(advise_restart(Failure::blocked("nothing was handed over").why(not_finalized), "")),
-        };
+        if is_finalized {
+            return Ok(());
+        }
+        return Err(advise_restart(Failure::blocked("nothing was handed over").why(not_finalized), ""));
     }
 
-    let mut leads = false;
+    let mut has_kafka_leader = false;
     for (id, answer) in answers {
         if let ControllerProbe::KafkaLeader(voters, log) = answer {
             compare_with_leader(here, *id, voters, *log)?;
-            leads = true;
+            has_kafka_leader = true;
         }
     }
-    if leads {
+    if has_kafka_leader {
         return Ok(());
     }
 
@@ -187,6 +187,7 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
     if !is_finalized {
         refused = refused.why(not_finalized);
     }
+
     if answers.values().any(|answer| *answer == ControllerProbe::Ours) {
         return Err(advise_restart(refused, ""));
     }
@@ -202,16 +203,17 @@ fn compare_with_leader(
     here: &LeftBehindDirectory,
     leader: NodeId,
     voters: &BTreeSet<NodeId>,
-    log: KafkasLog,
+    log: LogComparison,
 ) -> Result<(), Failure> {
     let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-    if log == KafkasLog::OfAnotherCluster {
+    if log == LogComparison::OfAnotherCluster {
         return Err(Failure::blocked(format!("Kafka's controller {leader} leads another cluster"))
             .why(format!("this directory belongs to cluster {}", here.cluster_id))
             .next(format!(
                 "correct the addresses in {VOTERS} of its {KAFKA_PROPERTIES}, then run the same command again"
             )));
     }
+
     if *voters != here.voters {
         return Err(Failure::blocked(format!(
             "Kafka's controller {leader} was elected by other voters than {KAFKA_PROPERTIES} names"
@@ -221,16 +223,21 @@ fn compare_with_leader(
             "start all of Kafka's controllers with the same {VOTERS}, and put it into that file, then run the same command again"
         )));
     }
-    match log {
-        KafkasLog::LacksTheEnd => Err(Failure::blocked(format!("the log of Kafka's controller {leader} lacks records that are in this directory"))
+
+    if log == LogComparison::LacksOurEnd {
+        let what = format!("the log of Kafka's controller {leader} lacks records that are in this directory");
+        return Err(Failure::blocked(what)
             .why(format!(
                 "the log here ends at offset {} in epoch {}, and Kafka's does not go on from there: Kafka would cut off what differs",
                 here.end.end_offset, here.end.epoch
             ))
-            .next_by(OperatorAction::DumpLog(here.path.clone()), "keep the directory as it is, and repeat the changes at its end with Kafka's tools")
-            .next("format a new directory with kafka-storage for Kafka's controller there")),
-        _ => Ok(()),
+            .next_by(
+                OperatorAction::DumpLog(here.path.clone()),
+                "keep the directory as it is, and repeat the changes at its end with Kafka's tools",
+            )
+            .next("format a new directory with kafka-storage for Kafka's controller there"));
     }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -48,6 +48,7 @@ pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverAssessme
     if state != ZkMigrationState::PostMigration {
         assessment.blockers.push(format!("the migration is not finalized (its log is in state {state})"));
     }
+
     let version = image.metadata_version_or_lowest();
     let lowest = release.lowest_metadata_version();
     if version < lowest {
@@ -56,6 +57,7 @@ pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverAssessme
              first"
         ));
     }
+
     check_brokers(image, &mut assessment);
     check_configs(image, *release, &mut assessment);
     check_successor(hand_over_facts, &mut assessment);
@@ -75,6 +77,7 @@ fn check_brokers(image: &MetadataImage, assessment: &mut HandOverAssessment) {
             unfenced_count += 1;
         }
     }
+
     if unfenced_count == 0 {
         assessment.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
     }
@@ -102,7 +105,7 @@ fn check_brokers(image: &MetadataImage, assessment: &mut HandOverAssessment) {
     }
 }
 
-/// "a, b and 7 more are"; `None` for an empty list.
+/// Begins a sentence about these things, such as "a is" or "a, b and 7 more are"; `None` for an empty list.
 fn list_with_verb(all: Vec<String>) -> Option<String> {
     if all.is_empty() {
         return None;
@@ -120,6 +123,7 @@ fn check_configs(image: &MetadataImage, release: KafkaRelease, assessment: &mut 
         list.push(format!("{}: {}", finding.subject, finding.sentence()));
     }
 
+    // Resources with the same ignored config and the same consequence share one note.
     let mut changes = BTreeMap::<_, Vec<_>>::new();
     for config in translate_all_configs(image) {
         let is_ignored = release.is_4() && (config.is_renamed() || config.change.is_left_out);

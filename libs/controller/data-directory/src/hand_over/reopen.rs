@@ -28,6 +28,7 @@ pub async fn reopen_log(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path:
             tokio::time::sleep(REOPEN_PAUSE).await;
         }
     }
+
     let forgotten = tokio::task::spawn_blocking(move || HandOverRecord::forget(&data_dir)).await;
     if let Ok(Err(failure)) = forgotten {
         tracing::warn!(%failure, "the record of the undone hand-over could not be removed");

@@ -48,7 +48,7 @@ impl SuccessorConfig {
         let settings = ListenerSettings::read(ours, name).map_err(ConfigError::new)?;
         let mut successor = Self {
             properties: convert_file(config, settings.protocol.unwrap_or(SecurityProtocol::PLAINTEXT)),
-            for_brokers: select(ours, |key| key.starts_with(ACCEPT_PREFIX) || key == keys::TARGET_RELEASE),
+            for_brokers: select_keys(ours, |key| key.starts_with(ACCEPT_PREFIX) || key == keys::TARGET_RELEASE),
             principal: match find_own_principal(&config.quorum)? {
                 OwnPrincipal::Known(principal) => Ok(principal),
                 OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(MissingFact::new(why)),
@@ -106,7 +106,8 @@ impl SuccessorConfig {
         voters.unwrap_or_default().0.into_keys().collect()
     }
 
-    /// This controller's host, if its certificate does not name it. The certificate is read now, because it may have been replaced since the start.
+    /// This controller's host, if its certificate does not name it. The certificate is read now, because it may have
+    /// been replaced since the start.
     pub(super) fn find_uncertified_host(&self) -> Option<String> {
         find_uncertified_host(&self.config.quorum, Some(self.config.node_id))
     }
@@ -150,19 +151,22 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
     let name = &quorum.listener_name;
     let settings = ListenerSettings::read(&quorum.properties, name).map_err(ConfigError::new)?;
     let files = listener_files(&quorum.properties, name).map_err(ConfigError::new)?;
-    let read = |principal: Result<_, ConfigError>| match principal {
+
+    let known_if_readable = |principal: Result<_, ConfigError>| match principal {
         Ok(principal) => OwnPrincipal::Known(principal),
         Err(error) => OwnPrincipal::Unreadable(error.to_string()),
     };
     let principal = match (settings, files.filter(|files| files.clients != ClientCertificates::NotAsked)) {
-        (ListenerSettings { kerberos: Some(service), .. }, _) => read(service.own_user().map_err(ConfigError::new)),
+        (ListenerSettings { kerberos: Some(service), .. }, _) => {
+            known_if_readable(service.own_user().map_err(ConfigError::new))
+        }
         (ListenerSettings { login: Some(user), .. }, _) => OwnPrincipal::Known(KafkaPrincipal::user(user)),
         (ListenerSettings { users: Some(_), .. }, _) => OwnPrincipal::Missing(format!(
             "listener.name.{}.plain.sasl.jaas.config has no username and password of one of its users: Kafka's controllers \
              authenticate to each other with them",
             name.to_lowercase()
         )),
-        (_, Some(files)) => read(certificate_principal(&files).map_err(ConfigError::new)),
+        (_, Some(files)) => known_if_readable(certificate_principal(&files).map_err(ConfigError::new)),
         (_, None) => OwnPrincipal::Known(KafkaPrincipal::anonymous()),
     };
     Ok(principal)
@@ -174,22 +178,21 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
 pub fn find_uncertified_host(quorum: &QuorumConfig, id: Option<NodeId>) -> Option<String> {
     let properties = &quorum.properties;
     let name = &quorum.listener_name;
+    // An empty value of this setting turns the verification of host names off.
     let is_verified =
         properties.get_for_listener(name, VERIFY_HOST).is_none_or(|algorithm| !algorithm.trim().is_empty());
     if !is_verified {
         return None;
     }
+
     let files = listener_files(properties, name).ok().flatten()?;
     let voters = quorum.voters.as_ref()?.0.iter().filter(|(voter, _)| id.is_none_or(|id| id == **voter));
     let hosts: Vec<_> = voters.filter_map(|(_, address)| Some(split_address(address)?.0)).collect();
-    let names_none = hosts.iter().all(|host| certificate_names_host(&files, host).is_ok_and(|is_named| !is_named));
-    if !names_none {
-        return None;
-    }
-    hosts.first().map(|&host| host.to_owned())
+    let lacks_every_host = hosts.iter().all(|host| matches!(certificate_names_host(&files, host), Ok(false)));
+    if lacks_every_host { hosts.first().map(|&host| host.to_owned()) } else { None }
 }
 
-fn select(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {
+fn select_keys(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {
     all.iter().filter(|(key, _)| is_kept(key)).fold(Properties::new(), |kept, (key, value)| kept.with(key, value))
 }
 
@@ -204,7 +207,8 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
         _ => !key.starts_with(keys::OUR_PREFIX),
     };
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    let mut file = select(&quorum.as_broker_config().without_zookeeper(), is_kept);
+    let mut file = select_keys(&quorum.as_broker_config().without_zookeeper(), is_kept);
+
     let voter_address = quorum.voters.as_ref().and_then(|voters| voters.0.get(&config.node_id));
     if let Some(bound) = &config.listener
         && let Some(voter_address) = voter_address
@@ -214,6 +218,7 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
         file.remove(ADVERTISED_LISTENERS);
         VoterListener { name, bound, voter_address }.add_to(&mut file);
     }
+
     file.with(VOTERS, quorum.voters.clone().unwrap_or_default())
         .with(keys::LISTENER_NAMES, name)
         .with(PROTOCOL_MAP, format!("{name}:{protocol}"))

@@ -79,7 +79,7 @@ fn what_brokers_in_zookeeper_mode_cannot_start_with_is_refused_until_the_finaliz
         ] {
             let before = image(state, []);
             let defaults = TopicDefaults::default();
-            let changed = alter(&before, &defaults, &topic(&[(key, set(value))]));
+            let changed = alter_resource(&before, &defaults, &topic(&[(key, set(value))]));
             let created = new_topic_configs(&before, &defaults, &[(key.to_owned(), Some(value.to_owned()))]);
             assert_eq!([changed.is_ok(), created.is_ok()], [is_accepted; 2], "{key}={value} in {state:?}");
         }

@@ -31,7 +31,7 @@ fn unclean(resource_type: i8, name: &str, value: &str) -> MetadataRecord {
     ConfigRecord {
         resource_type,
         resource_name: name.into(),
-        name: UNCLEAN.into(),
+        name: UNCLEAN_ELECTION_ENABLE.into(),
         value: Some(value.into()),
         ..ConfigRecord::default()
     }

@@ -36,7 +36,7 @@ fn credentials_come_change_and_go() {
     let changed = alter(&two, &[delete("alice")], &[other]);
     let one = then(&two, &changed.records);
     assert_eq!(one.scram().len(), 1);
-    assert_eq!(one.scram()[&key("bob", ScramMechanism::Sha256)].iterations, 8192);
+    assert_eq!(one.scram()[&credential_key("bob", ScramMechanism::Sha256)].iterations, 8192);
 }
 
 #[test]

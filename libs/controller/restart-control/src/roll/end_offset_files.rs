@@ -49,6 +49,7 @@ impl EndOffsetFiles {
             return;
         }
         all.insert(id, changed.clone());
+
         let path = self.path(id);
         let saved = spawn_blocking(move || kafka_config::private_file::write_private(&path, changed.to_json()?)).await;
         if let Err(error) = saved.unwrap_or_else(|error| Err(io::Error::other(error))) {

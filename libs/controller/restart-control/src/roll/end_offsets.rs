@@ -23,6 +23,7 @@ pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpo
     let unreplicated = unreplicated.into_iter().flat_map(|topic_id| {
         topics.partitions(topic_id).map(move |(partition, _)| TopicPartition { topic_id, partition })
     });
+
     let mut by_broker: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
     for TopicPartition { topic_id, partition } in unreplicated.chain(topics.tally().unsettled()) {
         if let Some(name) = topics.name(topic_id)
@@ -44,12 +45,13 @@ impl EndOffsets {
     /// Records the end offsets that the broker has reported for `epochs`. A lower offset does not replace a higher one,
     /// because it may come from a broker that has already lost its messages.
     pub(super) fn record(&mut self, image: &MetadataImage, epochs: &LeaderEpochs, ends: &BTreeMap<PartitionName, i64>) {
-        self.0.retain(|place, _| image.topics().name(place.topic_id).is_some());
+        self.0.retain(|key, _| image.topics().name(key.topic_id).is_some());
         for (name @ (topic, partition), end) in ends {
             let Some(topic_id) = image.topics().id(topic) else { continue };
             let Some(epoch) = epochs.get(name) else { continue };
             let known = self.0.entry(TopicPartition { topic_id, partition: *partition }).or_insert((*epoch, *end));
-            if known.1 < *end {
+            let (_, known_end) = *known;
+            if known_end < *end {
                 *known = (*epoch, *end);
             }
         }
@@ -58,16 +60,15 @@ impl EndOffsets {
     /// Keeps only those partitions in `epochs` that are not known to have messages.
     pub(super) fn still_empty(&self, image: &MetadataImage, mut epochs: LeaderEpochs) -> LeaderEpochs {
         epochs.retain(|(topic, partition), _| {
-            let place = image.topics().id(topic).map(|topic_id| TopicPartition { topic_id, partition: *partition });
-            place.and_then(|place| self.0.get(&place)).is_none_or(|(_, end)| *end == 0)
+            let key = image.topics().id(topic).map(|topic_id| TopicPartition { topic_id, partition: *partition });
+            key.and_then(|key| self.0.get(&key)).is_none_or(|(_, end)| *end == 0)
         });
         epochs
     }
 
     /// As JSON: for each partition the topic's id, the number, the epoch and the end offset.
     pub(super) fn to_json(&self) -> serde_json::Result<Vec<u8>> {
-        let rows =
-            self.0.iter().map(|(place, (epoch, end))| (place.topic_id.to_string(), place.partition.0, epoch.0, end));
+        let rows = self.0.iter().map(|(key, (epoch, end))| (key.topic_id.to_string(), key.partition.0, epoch.0, end));
         serde_json::to_vec(&rows.collect::<Vec<_>>())
     }
 
@@ -75,8 +76,8 @@ impl EndOffsets {
     pub(super) fn from_json(json: &[u8]) -> Option<Self> {
         let rows: Vec<(String, i32, i32, i64)> = serde_json::from_slice(json).ok()?;
         let entries = rows.into_iter().map(|(topic_id, partition, epoch, end)| {
-            let place = TopicPartition { topic_id: TopicId(topic_id.parse().ok()?), partition: PartitionId(partition) };
-            Some((place, (LeaderEpoch(epoch), end)))
+            let key = TopicPartition { topic_id: TopicId(topic_id.parse().ok()?), partition: PartitionId(partition) };
+            Some((key, (LeaderEpoch(epoch), end)))
         });
         entries.collect::<Option<_>>().map(Self)
     }
@@ -86,9 +87,9 @@ impl EndOffsets {
         &'a self,
         image: &'a MetadataImage,
     ) -> impl Iterator<Item = (PartitionName, Option<NodeId>, LeaderEpoch, i64)> {
-        self.0.iter().filter(|(_, (_, end))| *end > 0).filter_map(|(place, (epoch, end))| {
-            let name = (Arc::clone(image.topics().name(place.topic_id)?), place.partition);
-            Some((name, image.topics().partition(place.topic_id, place.partition)?.leader, *epoch, *end))
+        self.0.iter().filter(|(_, (_, end))| *end > 0).filter_map(|(key, (epoch, end))| {
+            let name = (Arc::clone(image.topics().name(key.topic_id)?), key.partition);
+            Some((name, image.topics().partition(key.topic_id, key.partition)?.leader, *epoch, *end))
         })
     }
 
@@ -117,6 +118,7 @@ impl EndOffsets {
                 Some(_) => {}
             }
         }
+
         match (lost.unless_empty(), unconfirmed.unless_empty()) {
             (Some(offsets), unconfirmed) => MessageState::Lost { offsets, unconfirmed },
             (None, Some(partitions)) => MessageState::Unconfirmed(partitions),

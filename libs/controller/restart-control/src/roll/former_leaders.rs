@@ -14,8 +14,9 @@ use super::broker_run::BrokerRun;
 use super::report::list_lagging_brokers;
 use crate::periods::RestartPeriods;
 
-/// How long after a broker is back its partitions may still be returned to it. A follower may miss that they were
-/// returned, if they move on at once, and must not return them again when it leads days later.
+/// For how long after a broker is back its partitions may still be returned to it. The limit is needed because a
+/// follower in the quorum may not notice that they were returned, if their leaders change again at once. That
+/// controller must not return them a second time when it becomes active days later.
 const RETURNED_WITHIN: Duration = Duration::from_secs(120);
 
 /// The partitions that one broker is to lead again after its restart.
@@ -53,12 +54,13 @@ impl OwedPartitions {
             if run.is_some() { partition.leader } else { partition.replicas.first().copied() }
         };
         let led = image.topics().all_partitions().filter(|(_, partition)| leader(partition) == Some(id));
-        Self { partitions: led.map(|(place, _)| place).collect(), run, due_since: None }
+        Self { partitions: led.map(|(key, _)| key).collect(), run, due_since: None }
     }
 
+    /// Whether broker `id` has a replica of one of these partitions, but does not lead it.
     fn is_any_missing(&self, image: &MetadataImage, id: NodeId) -> bool {
         let mut present =
-            self.partitions.iter().filter_map(|place| image.topics().partition(place.topic_id, place.partition));
+            self.partitions.iter().filter_map(|key| image.topics().partition(key.topic_id, key.partition));
         present.any(|partition| partition.replicas.contains(&id) && partition.leader != Some(id))
     }
 }
@@ -69,26 +71,34 @@ impl FormerLeaders {
     pub(super) fn update(&mut self, permitted: &BTreeSet<NodeId>, image: &MetadataImage, now: Instant) {
         let previous = self.previous.replace(image.clone());
         for id in permitted {
-            self.owed
-                .entry(*id)
-                .or_insert_with(|| OwedPartitions::of(previous.as_ref().unwrap_or(image), *id))
-                .due_since = None;
+            let before_permit = previous.as_ref().unwrap_or(image);
+            let owed = self.owed.entry(*id).or_insert_with(|| OwedPartitions::of(before_permit, *id));
+            owed.due_since = None;
         }
+
+        // The lagging brokers matter only for an entry whose permit has ended.
         let lagging = if self.owed.len() > permitted.len() { list_lagging_brokers(image) } else { BTreeSet::new() };
-        self.owed.retain(|id, owed| match find_serving_run(image, *id) {
-            _ if permitted.contains(id) => true,
-            // The permit was not used.
-            run @ Some(_) if run == owed.run => false,
-            // The broker is back and in sync. Keep the entry until it leads its partitions again, or the time is up.
-            Some(_) if !lagging.contains(id) => {
-                now - *owed.due_since.get_or_insert(now) < RETURNED_WITHIN && owed.is_any_missing(image, *id)
+        self.owed.retain(|id, owed| {
+            if permitted.contains(id) {
+                return true;
             }
-            // The broker is still down or catching up. Keep the entry unless it was unregistered.
-            _ => {
+
+            let run = find_serving_run(image, *id);
+            if run.is_some() && run == owed.run {
+                // The permit has ended without a restart.
+                return false;
+            }
+            if run.is_none() || lagging.contains(id) {
+                // The broker is still down or catching up. Keep the entry unless it was unregistered.
                 owed.due_since = None;
-                image.cluster().broker(*id).is_some()
+                return image.cluster().broker(*id).is_some();
             }
+
+            // The broker is back and in sync. Keep the entry until it leads its partitions again, or the time is up.
+            let due_since = *owed.due_since.get_or_insert(now);
+            now - due_since < RETURNED_WITHIN && owed.is_any_missing(image, *id)
         });
+
         self.periods.note(!self.owed.is_empty(), now);
     }
 

@@ -3,7 +3,7 @@
 //!
 //! | the brokers | permitted if |
 //! | --- | --- |
-//! | any | there are no more of them than `at_once`, no restart has lost messages or may have, and not several brokers have vanished |
+//! | any | there are no more of them than `at_once`, no restart has lost messages or may have, and not too many brokers have vanished (`RollReport::check_none_vanished`) |
 //! | run | every other broker is back, every partition can do without them, and no transaction or coordinator holds clients up |
 //! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
 //!
@@ -82,9 +82,13 @@ pub fn check_request(
         check_permit(report, brokers, question.at_once, holder)?;
         return Ok(brokers.iter().all(|id| report.place_of(*id) == RollPlace::Down));
     }
-    if !brokers.iter().any(|id| report.place_of(*id).is_serving()) {
-        return Ok(true);
+
+    // The brokers are going back to ZooKeeper.
+    let are_down = !brokers.iter().any(|id| report.place_of(*id).is_serving());
+    if are_down {
+        return Ok(are_down);
     }
+
     report.check_nothing_lost()?;
     let obstacles = report.list_obstacles_to_return(&question.accepted);
     let mut reasons: Vec<_> = obstacles.iter().map(ToString::to_string).collect();
@@ -92,7 +96,7 @@ pub fn check_request(
         reasons.push("brokers go back one at a time".to_owned());
     }
     if reasons.is_empty() {
-        return Ok(false);
+        return Ok(are_down);
     }
     Err(refuse_for_now(reasons))
 }

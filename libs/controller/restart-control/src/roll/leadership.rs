@@ -72,12 +72,14 @@ impl LeadershipKeeper {
         self.update().periods.clone()
     }
 
-    /// Runs until it is dropped.
+    /// Keeps returning partitions to the brokers that are due, unless their listeners answer worse than before. Runs
+    /// until it is dropped.
     pub async fn run(self: Arc<Self>, restarts: Arc<RestartTracker>, writer: MetadataWriter) {
         loop {
             let due = Vec::from_iter(self.update().list_due().map(|(id, partitions)| (id, partitions.to_vec())));
             let mut pause = UPDATED_EVERY;
             let mut withheld = BTreeSet::new();
+
             if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|leadership| leadership.active) {
                 let mut report = RollReport::default();
                 restarts.check_listeners(&self.log.image(), &mut report).await;
@@ -94,6 +96,7 @@ impl LeadershipKeeper {
                     }
                 }
             }
+
             *self.unreachable.lock() = withheld;
             sleep(pause).await;
         }

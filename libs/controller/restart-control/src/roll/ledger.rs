@@ -85,6 +85,7 @@ impl RollLedger {
                 };
                 is_held_by_program && is_in_old_mode
             });
+
             let renewed = *renewals.0.entry(holder.clone()).or_insert(now);
             let validity = match seconds {
                 Some(seconds) => Duration::from_secs(*seconds),
@@ -120,9 +121,11 @@ impl RollLedger {
         let PermitRequest { holder, brokers, direction, valid_for } = *request;
         self.direction.require(direction)?;
         check_possible(direction, image)?;
+
         // A permit for one of these brokers is in the way if someone else holds it. A permit for any other broker is in
         // the way unless these brokers are down already.
         self.refuse_permits(|id, other| if brokers.contains(&id) { other != holder } else { !are_down })?;
+
         let with_run = |id: &NodeId| (*id, image.cluster().broker(*id).map(|broker| BrokerRun::of(broker)));
         for permit in &mut self.permits {
             permit.brokers.retain(|id, _| !brokers.contains(id));
@@ -174,6 +177,7 @@ impl RollLedger {
     }
 }
 
+/// Refuses to go back once the migration is finalized.
 fn check_possible(direction: RollDirection, image: &MetadataImage) -> Result<(), Failure> {
     if direction == RollDirection::Back && image.zk_migration_state() == ZkMigrationState::PostMigration {
         return Err(refuse_way_back());

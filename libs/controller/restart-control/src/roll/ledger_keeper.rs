@@ -35,11 +35,13 @@ impl LedgerKeeper {
 
     fn with_renewals<T>(&self, work: impl FnOnce(&mut PermitRenewals) -> T) -> T {
         let epoch = self.log.quorum().epoch;
-        let mut renewals = self.renewals.lock();
-        if renewals.0 != epoch {
-            *renewals = (epoch, PermitRenewals::default());
+        let mut guard = self.renewals.lock();
+        let (renewals_epoch, renewals) = &mut *guard;
+        if *renewals_epoch != epoch {
+            *renewals_epoch = epoch;
+            *renewals = PermitRenewals::default();
         }
-        work(&mut renewals.1)
+        work(renewals)
     }
 
     /// The direction, and the permits that are open.
@@ -81,9 +83,12 @@ impl LedgerGuard<'_> {
         change(&mut ledger)?;
         let text = encode(&ledger)
             .ok_or_else(|| Failure::blocked("too many brokers would be restarted at once").next("restart fewer"))?;
+
+        // The validity of a new permit begins now.
         for (_, holder) in ledger.holders().iter().filter(|(id, _)| !before.contains_key(id)) {
             self.keeper.with_renewals(|renewals| renewals.renew(holder, Instant::now()));
         }
+
         self.keeper
             .log
             .set_ledger(text)

@@ -59,6 +59,7 @@ pub fn report_roll_leaving_out(
 fn locate_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>, left_out: &BTreeSet<NodeId>) -> RollReport {
     let with_replicas: BTreeSet<NodeId> = image.topics().tally().brokers().collect();
     let mut report = RollReport::default();
+
     // A broker that was down from the beginning was never registered.
     for &id in with_replicas.difference(alive) {
         if image.cluster().broker(id).is_none() {
@@ -66,6 +67,7 @@ fn locate_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>, left_out: &BT
             report.cluster_obstacles.push(RollObstacle::BrokerNotRunning(id));
         }
     }
+
     for (id, registration) in image.cluster().brokers() {
         let is_alive = alive.contains(&id);
         let is_retired = left_out.contains(&id) && !is_alive && !with_replicas.contains(&id);
@@ -84,6 +86,7 @@ fn locate_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>, left_out: &BT
         }
         report.brokers.insert(id, broker);
     }
+
     if report.brokers.is_empty() {
         report.cluster_obstacles.push(RollObstacle::NoBrokerRegistered);
     }
@@ -110,8 +113,12 @@ pub fn list_lagging_brokers(image: &MetadataImage) -> BTreeSet<NodeId> {
         .tally()
         .unsettled()
         .filter_map(|place| image.topics().partition(place.topic_id, place.partition));
-    let led = unsettled.filter(|partition| partition.leader.is_some());
-    led.flat_map(|partition| partition.replicas.iter().copied().filter(|id| !partition.isr.contains(id))).collect()
+
+    let mut lagging = BTreeSet::new();
+    for partition in unsettled.filter(|partition| partition.leader.is_some()) {
+        lagging.extend(partition.replicas.iter().copied().filter(|id| !partition.isr.contains(id)));
+    }
+    lagging
 }
 
 /// The partitions that keep brokers from being restarted.
@@ -141,10 +148,10 @@ impl BlockingPartitions {
             };
             sample.add(|| format!("{name}-{number}"));
         }
-        let unspared = without_spare_replica(image, question.min_in_sync);
-        for (name, number, partition) in
-            unspared.filter(|(name, ..)| !question.accepted.covers(Code::TooFewReplicas, name))
-        {
+
+        let without_spare = without_spare_replica(image, question.min_in_sync);
+        let unaccepted = without_spare.filter(|(name, ..)| !question.accepted.covers(Code::TooFewReplicas, name));
+        for (name, number, partition) in unaccepted {
             for id in &partition.replicas {
                 blocking.by_broker.entry(*id).or_default().add(|| format!("{name}-{number}"));
             }

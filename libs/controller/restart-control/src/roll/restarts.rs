@@ -37,10 +37,10 @@ const TRIED_EVERY: Duration = Duration::from_secs(1);
 const NOTED_EVERY: Duration = Duration::from_secs(30);
 
 /// Partitions that were empty so far are queried after every pause, because the loss of their first messages could
-/// otherwise not be detected. The pause is `EMPTY_PAUSE_TIMES` times as long as the last round took, but at least
+/// otherwise not be detected. The pause is `EMPTY_PAUSE_FACTOR` times as long as the last round took, but at least
 /// `EMPTY_PAUSE` and at most `NOTED_EVERY`.
 const EMPTY_PAUSE: Duration = Duration::from_secs(1);
-const EMPTY_PAUSE_TIMES: u32 = 20;
+const EMPTY_PAUSE_FACTOR: u32 = 20;
 
 /// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
 const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
@@ -99,8 +99,9 @@ impl RestartTracker {
         self.ledger.read().is_ok_and(|ledger| ledger.direction() == RollDirection::Back)
     }
 
-    /// Whether a broker runs in the mode that the cluster is moving to. Its end offsets are noted before that, and compared afterwards.
-    fn has_arrived(&self, image: &MetadataImage, id: NodeId) -> bool {
+    /// Whether a broker runs in the mode that the cluster is moving to. Its end offsets are noted before that, and
+    /// compared afterwards.
+    fn is_in_target_mode(&self, image: &MetadataImage, id: NodeId) -> bool {
         image
             .cluster()
             .broker(id)
@@ -118,7 +119,7 @@ impl RestartTracker {
         let downtimes = async {
             loop {
                 let image = log.image();
-                let tried = in_dual_write(&image)
+                let tried = list_brokers_during_dual_write(&image)
                     .into_iter()
                     .filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced)
                     .map(async |(id, _)| {
@@ -139,26 +140,28 @@ impl RestartTracker {
         loop {
             let image = log.image();
             let began = Instant::now();
-            let running = in_dual_write(&image).into_iter().filter(|(_, broker)| !broker.fenced);
+            let running = list_brokers_during_dual_write(&image).into_iter().filter(|(_, broker)| !broker.fenced);
             let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
             schedules.retain(|run, _| running.contains(run));
+
             // It is too late to measure a broker that was already restarted. But if it has no entry, and is not the
             // only in-sync replica of any partition, it gets an empty entry below.
             let measured: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
-            running.retain(|(id, _)| !self.has_arrived(&image, *id) || !measured.contains(id));
-            let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
+            running.retain(|(id, _)| !self.is_in_target_mode(&image, *id) || !measured.contains(id));
+            let mut epochs_by_broker = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
 
             for run @ (id, _) in running {
-                if let Some(epochs) = sole.remove(&id) {
+                if let Some(epochs) = epochs_by_broker.remove(&id) {
                     let schedule = schedules.entry(run).or_insert(QuerySchedule { due: began, has_failed: false });
                     self.note_due_end_offsets(&image, id, epochs, schedule, began).await;
                 } else if !measured.contains(&id) {
+                    // An update that changes nothing creates the empty entry.
                     self.end_offsets.update(id, |_| {}).await;
                 }
             }
 
             drop(image);
-            sleep((began.elapsed() * EMPTY_PAUSE_TIMES).clamp(EMPTY_PAUSE, NOTED_EVERY)).await;
+            sleep((began.elapsed() * EMPTY_PAUSE_FACTOR).clamp(EMPTY_PAUSE, NOTED_EVERY)).await;
         }
     }
 
@@ -173,7 +176,7 @@ impl RestartTracker {
         began: Instant,
     ) {
         let is_due = began >= schedule.due;
-        if self.has_arrived(image, id) || (schedule.has_failed && !is_due) {
+        if self.is_in_target_mode(image, id) || (schedule.has_failed && !is_due) {
             return;
         }
 
@@ -210,8 +213,8 @@ impl RestartTracker {
         let endpoint = self
             .endpoint(image, id)
             .ok_or_else(|| ChannelError::transient(format!("it has no listener {}", self.inter_broker_listener)))?;
-        let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
-        timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
+        let timed_out = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
+        timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(timed_out)?
     }
 
     /// Reads and records a broker's end offsets. Returns the number of partitions for which it has reported none.
@@ -248,21 +251,26 @@ impl RestartTracker {
     pub async fn compare_end_offsets(&self, image: &MetadataImage, report: &mut RollReport) {
         let (restarted, unmeasured) = {
             let known = self.end_offsets.load_all().await;
-            let restarted =
-                known.iter().filter(|(id, _)| self.has_arrived(image, **id)).map(|(id, ends)| (*id, ends.clone()));
+            let restarted = known
+                .iter()
+                .filter(|(id, _)| self.is_in_target_mode(image, **id))
+                .map(|(id, ends)| (*id, ends.clone()));
             // Missing measurements must never block a rollback.
             let is_unknown =
-                |id: &NodeId| !self.is_going_back() && self.has_arrived(image, *id) && !known.contains_key(id);
+                |id: &NodeId| !self.is_going_back() && self.is_in_target_mode(image, *id) && !known.contains_key(id);
             let mut unmeasured: BTreeSet<_> =
-                in_dual_write(image).into_iter().map(|(id, _)| id).filter(is_unknown).collect();
+                list_brokers_during_dual_write(image).into_iter().map(|(id, _)| id).filter(is_unknown).collect();
+            // A missing measurement matters only for a broker that is the only in-sync replica of some partition.
             if !unmeasured.is_empty() {
                 unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
             }
             (restarted.collect::<Vec<_>>(), unmeasured)
         };
+
         for id in unmeasured {
             report.broker_mut(id).messages = MessageState::Unmeasured;
         }
+
         for (id, before) in restarted {
             let mut ends = BTreeMap::new();
             for (leader, epochs) in before.epochs_by_leader(image) {
@@ -284,9 +292,10 @@ impl RestartTracker {
     pub async fn accept(&self, image: &MetadataImage, accepted: &AcceptedFindings) {
         let is_changed = |id| running_kraft_broker(image, id).is_some() && accepted.covers(Code::ListenerChanged, id);
         self.lock_listener_baselines().retain(|id, _| !is_changed(*id));
+
         let brokers = image.cluster().brokers().map(|(id, _)| id);
         let restarted = Vec::from_iter(
-            brokers.filter(|id| accepted.covers(Code::MessagesLost, id) && self.has_arrived(image, *id)),
+            brokers.filter(|id| accepted.covers(Code::MessagesLost, id) && self.is_in_target_mode(image, *id)),
         );
         for id in restarted {
             self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
@@ -306,6 +315,7 @@ impl RestartTracker {
         let replicas_to_check =
             if old_release == Some(BrokerRelease::V2_8) { list_replica_names(image, id) } else { BTreeSet::new() };
         let metadata_level = image.features().metadata_version().map(|version| version.level());
+
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
@@ -335,6 +345,8 @@ impl RestartTracker {
         };
         let expected = broker.endpoints.keys().map(expect_mechanism).collect();
         let mut before = try_listeners(&*self.security.network(), broker, &expected).await;
+
+        // A sentence for each thing that can't be compared after the restart.
         let mut silent = Vec::new();
         for (listener, answer) in &before {
             if !answer.is_comparable()
@@ -349,7 +361,7 @@ impl RestartTracker {
             self.lock_listener_baselines().insert(id, ListenerBaseline { before, proved: None });
         }
 
-        if !self.has_arrived(image, id)
+        if !self.is_in_target_mode(image, id)
             && let Some(epochs) = sole_replicas(image).remove(&id)
             && let Err(why) = self.note_all_end_offsets(image, id, &epochs).await
         {
@@ -379,6 +391,7 @@ impl RestartTracker {
                 .filter_map(|(id, baseline)| Some((*id, running_kraft_broker(image, *id)?.clone(), baseline.clone())));
             back.collect()
         };
+
         for (id, broker, baseline) in restarted {
             let outcomes = match baseline.proved {
                 Some((incarnation, outcomes)) if incarnation == broker.incarnation_id => outcomes,
@@ -402,12 +415,12 @@ impl RestartTracker {
 /// The partitions that have a replica on broker `id`, each as `orders-3`.
 fn list_replica_names(image: &MetadataImage, id: NodeId) -> BTreeSet<String> {
     let topics = image.topics();
-    let own = topics.all_partitions().filter(|(_, partition)| partition.replicas.contains(&id));
-    own.filter_map(|(key, _)| Some(format!("{}-{}", topics.name(key.topic_id)?, key.partition))).collect()
+    let on_broker = topics.all_partitions().filter(|(_, partition)| partition.replicas.contains(&id));
+    on_broker.filter_map(|(key, _)| Some(format!("{}-{}", topics.name(key.topic_id)?, key.partition))).collect()
 }
 
 /// The registered brokers during dual-write; none before and afterwards.
-fn in_dual_write(image: &MetadataImage) -> Vec<(NodeId, &Arc<BrokerRegistration>)> {
+fn list_brokers_during_dual_write(image: &MetadataImage) -> Vec<(NodeId, &Arc<BrokerRegistration>)> {
     if image.zk_migration_state() != ZkMigrationState::Migration {
         return Vec::new();
     }

@@ -24,8 +24,10 @@ pub(super) fn choose_restart_group<'a>(
     if at_most <= 1 {
         return vec![*first];
     }
+
     let mut chosen: BTreeSet<NodeId> = ready.iter().copied().filter(|id| rack(*id) == rack(*first)).collect();
-    // One walk is enough, because a partition that can do without some brokers can do without fewer of them.
+    // One pass over the partitions is enough, because `chosen` only shrinks: a partition that could do without the
+    // brokers that were chosen at its turn can also do without a subset of them.
     for (topic, name) in image.topics().iter() {
         let min_in_sync = min_in_sync.of_topic(name);
         for (_, partition) in image.topics().partitions(topic) {
@@ -64,6 +66,7 @@ pub fn schedule(
         .collect();
     let (held_back, mut ready): (Vec<NodeId>, Vec<NodeId>) =
         racks.keys().copied().map(NodeId).filter(|id| question.is_about(*id)).partition(|id| needed.contains(id));
+
     let min_in_sync = MinInSync::of(image, question.min_in_sync);
     let rack = |id: NodeId| racks.get(&id.0)?.as_deref();
     let mut groups = Vec::new();

@@ -28,7 +28,7 @@ pub(super) struct GroupActivity {
 #[derive(Debug)]
 struct CommitWatch {
     offset: i64,
-    /// Whether it was seen to move. A group keeps the offsets of topics that it no longer reads.
+    /// Whether the offset was seen to move. A group keeps the offsets of topics that it no longer reads.
     has_moved: bool,
     /// The first poll that saw messages after this offset.
     behind_since: Option<Instant>,

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::periods::{PAUSE_MAX, RestartPeriods};
+use crate::periods::{BUSY_PAUSE_MAX, RestartPeriods};
 
-/// How long the verdict waits after a restart for a busy offset to move. That gives its clients the time to be refused.
+/// How long the verdict waits after a restart for a busy offset to move. If the restarted broker refuses
+/// its clients, they have tried by then.
 const MOVE_AWAITED_FOR: Duration = Duration::from_secs(30);
 
 /// What was seen of the clients behind an offset.
@@ -31,22 +32,22 @@ pub(super) struct OffsetMoves {
     pub(super) count: u32,
     /// The poll that has seen its last move.
     moved_at: Instant,
-    /// The poll before that one.
+    /// The poll before `moved_at`. The last move happened between the two.
     moved_after: Instant,
     /// The poll that has seen the move before the last.
-    moved_before: Instant,
+    previously_moved_at: Instant,
 }
 
 impl OffsetMoves {
     /// An offset that is first seen `now`.
     pub(super) fn new(now: Instant) -> Self {
-        Self { seen_at: now, count: 0, moved_at: now, moved_after: now, moved_before: now }
+        Self { seen_at: now, count: 0, moved_at: now, moved_after: now, previously_moved_at: now }
     }
 
     pub(super) fn note(&mut self, has_moved: bool, now: Instant) {
         if has_moved {
             self.count = self.count.saturating_add(1);
-            self.moved_before = self.moved_at;
+            self.previously_moved_at = self.moved_at;
             self.moved_after = self.seen_at;
             self.moved_at = now;
         }
@@ -54,7 +55,7 @@ impl OffsetMoves {
     }
 
     pub(super) fn has_moved_twice_since(&self, moment: Instant) -> bool {
-        self.moved_before > moment
+        self.previously_moved_at > moment
     }
 
     pub(super) fn judge(&self, restarts: &RestartPeriods, now: Instant) -> OffsetUsage {
@@ -65,7 +66,8 @@ impl OffsetMoves {
         if self.moved_after >= restart.end {
             return OffsetUsage::InUse;
         }
-        let was_busy = self.moved_at + PAUSE_MAX >= restart.start;
+
+        let was_busy = self.moved_at + BUSY_PAUSE_MAX >= restart.start;
         if was_busy && now < restart.end + MOVE_AWAITED_FOR { OffsetUsage::Awaited } else { OffsetUsage::Silent }
     }
 }

@@ -7,15 +7,15 @@ use metadata_core::id::PartitionId;
 use tokio::time::Instant;
 
 use super::moves::{OffsetMoves, OffsetUsage};
-use crate::periods::{PAUSE_MAX, RestartPeriods};
+use crate::periods::{BUSY_PAUSE_MAX, RestartPeriods};
 
 /// How long a transaction may stay open after a restart. By default a coordinator aborts one after 70 s.
-pub(super) const PATIENCE: Duration = Duration::from_secs(90);
+pub(super) const OVERDUE_AFTER: Duration = Duration::from_secs(90);
 
 /// How much longer the verdict waits for an offset that no broker reports.
 pub(super) const UNSEEN_AFTER: Duration = Duration::from_secs(45);
 
-/// Brokers allow a transaction 15 minutes by default (`transaction.max.timeout.ms`).
+/// A minute more than the 15 that brokers allow a transaction by default (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(16 * 60);
 
 /// How long producers may take after a restart to find the coordinator that has come back. Until then, their transactions
@@ -46,10 +46,13 @@ impl DelayState {
     /// The state of an offset that has been expected to move since `since`, and had not moved when it was last polled,
     /// at `seen_at`.
     fn of_standstill(since: Instant, seen_at: Instant, now: Instant) -> Self {
-        match seen_at.saturating_duration_since(since) {
-            still if still >= PATIENCE => Self::Stopped(still),
-            _ if now.saturating_duration_since(since) < PATIENCE + UNSEEN_AFTER => Self::Awaited,
-            _ => Self::Unseen,
+        let standstill = seen_at.saturating_duration_since(since);
+        if standstill >= OVERDUE_AFTER {
+            Self::Stopped(standstill)
+        } else if now.saturating_duration_since(since) < OVERDUE_AFTER + UNSEEN_AFTER {
+            Self::Awaited
+        } else {
+            Self::Unseen
         }
     }
 }
@@ -117,15 +120,17 @@ impl PartitionWatch {
         let is_released = offsets.last_stable != before.last_stable;
         if let Some(OpenTransaction { since, .. }) = self.held.take_if(|_| is_released) {
             // A long transaction is normal for this partition, unless a restart at its beginning explains the delay.
-            let was_long = self.writes.seen_at - since > PAUSE_MAX;
-            if was_long && !restarts.is_any_between(since, since + PAUSE_MAX) {
+            let was_long = self.writes.seen_at - since > BUSY_PAUSE_MAX;
+            if was_long && !restarts.is_any_between(since, since + BUSY_PAUSE_MAX) {
                 self.has_long_transactions = true;
             }
         }
+
         let new = OpenTransaction { since: now, begun_after: self.writes.seen_at, examined: None };
         let is_held = offsets.last_stable < offsets.high_watermark;
         self.held = if is_held { Some(self.held.unwrap_or(new)) } else { None };
         self.releases.note(is_released, now);
+
         let is_written = offsets.high_watermark != before.high_watermark;
         self.writes.note(is_written, now);
         if is_written {
@@ -133,8 +138,8 @@ impl PartitionWatch {
         }
     }
 
-    /// Whether transactions were seen to end here. One move of the last stable offset is not enough evidence. Without
-    /// any, a transaction that was open at the first poll may have hung for weeks.
+    /// Whether transactions were seen to end here. One move of the last stable offset is not enough evidence. If no
+    /// transaction was seen to end, one that was open at the first poll may have hung for weeks.
     fn has_ended_transactions(&self) -> bool {
         self.releases.count >= 2
     }
@@ -146,16 +151,22 @@ impl PartitionWatch {
     fn judge_transaction(&self, restarts: &RestartPeriods, now: Instant) -> DelayState {
         let Some(end) = restarts.last_end() else { return DelayState::Harmless };
         let Some(OpenTransaction { since, begun_after, examined }) = self.held else { return DelayState::Harmless };
+        if !restarts.has_any_preceded(since) {
+            // The transaction was open well before the first restart, so no restart has caused its delay.
+            return DelayState::Harmless;
+        }
+
         let state = DelayState::of_standstill(since.max(end), self.writes.seen_at, now);
         let age = self.writes.seen_at - since;
         // Two moves are required, because a single one may only have taken the offset up to a transaction that hangs.
         let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
         // A busy partition always has an open transaction. So a young one does not delay the verdict if others have
         // ended since the restart, or if it began long after the restart.
-        let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || begun_after > end + 2 * PAUSE_MAX);
-        let is_expected_to_end = self.has_ended_transactions() && !self.has_long_transactions || age >= TRANSACTION_MAX;
+        let is_ordinary = age <= BUSY_PAUSE_MAX && (follows_ended_ones || begun_after > end + 2 * BUSY_PAUSE_MAX);
+        let has_only_short_transactions = self.has_ended_transactions() && !self.has_long_transactions;
+        let is_expected_to_end = has_only_short_transactions || age >= TRANSACTION_MAX;
+
         match (state, examined.map(|(_, status)| status)) {
-            _ if !restarts.has_any_preceded(since) => DelayState::Harmless,
             (_, Some(TransactionStatus::Ongoing)) => DelayState::Harmless,
             (DelayState::Stopped(_), Some(TransactionStatus::Abandoned)) => state,
             (DelayState::Stopped(_), Some(TransactionStatus::Unknown)) if is_expected_to_end => state,
@@ -210,7 +221,7 @@ impl TopicWatch {
 
     /// Whether a few more polls would show that an open transaction is an ordinary one.
     pub(super) fn is_undecided(&self) -> bool {
-        let is_young = |partition: &PartitionWatch| partition.held_for().is_some_and(|age| age <= PAUSE_MAX);
+        let is_young = |partition: &PartitionWatch| partition.held_for().is_some_and(|age| age <= BUSY_PAUSE_MAX);
         self.partitions.values().any(|partition| is_young(partition) && !partition.has_ended_transactions())
     }
 
@@ -231,6 +242,8 @@ impl TopicWatch {
                 }
             }
         }
+
+        // If other partitions of the topic are still written, the silent ones are awaited only briefly.
         if usage.is_written_in_kraft_mode || usage.is_written_on_zookeeper {
             let is_recent = restarts.last().is_some_and(|restart| now < restart.end + PARTITION_AWAITED_FOR);
             if !is_recent {
@@ -263,7 +276,7 @@ impl TopicWatch {
     pub(super) fn has_unexamined_transaction(&self, now: Instant) -> bool {
         self.partitions.values().any(|partition| {
             let examined_at = partition.held.and_then(|held| held.examined).map(|(at, _)| at);
-            partition.held_for() >= Some(PATIENCE) && examined_at.is_none_or(|at| now - at >= EXAMINED_EVERY)
+            partition.held_for() >= Some(OVERDUE_AFTER) && examined_at.is_none_or(|at| now - at >= EXAMINED_EVERY)
         })
     }
 
@@ -275,9 +288,12 @@ impl TopicWatch {
         others: TransactionStatus,
         now: Instant,
     ) {
-        for (number, partition) in
-            self.partitions.iter_mut().filter(|(_, partition)| partition.held_for() >= Some(PATIENCE))
-        {
+        for (number, partition) in &mut self.partitions {
+            let is_overdue = partition.held_for().is_some_and(|age| age >= OVERDUE_AFTER);
+            if !is_overdue {
+                continue;
+            }
+
             let is_ongoing = ongoing.is_some_and(|ongoing| ongoing.contains(number));
             if is_ongoing {
                 partition.has_long_transactions = true;

@@ -107,6 +107,7 @@ impl ClientWatch {
                 has_room && group.commits.count > 0
             });
         }
+
         let find_end = |(topic, number): &PartitionName| self.topics.get(topic)?.find_last_stable_offset(*number);
         for (name, group) in seen.groups {
             self.groups.entry(name).or_insert_with(|| GroupWatch::new(now)).note(group, find_end, now);
@@ -127,13 +128,13 @@ impl ClientWatch {
     /// Whether the baseline is still being measured, so that it is too early for a restart. False if no broker reports
     /// any offsets, because waiting would not help then.
     pub(super) fn is_learning(&self) -> bool {
-        let Some(last) = self.polled_at else { return true };
-        let Some(first) = self.began else { return false };
-        let span = last - first;
+        let Some(last_poll) = self.polled_at else { return true };
+        let Some(first_poll) = self.began else { return false };
+        let span = last_poll - first_poll;
         if span < BASELINE_MIN || self.later_polls < LATER_POLLS_MIN {
             return true;
         }
-        let mut client_topics = self.topics.iter().filter(|(name, _)| !INTERNAL_TOPICS.contains(&&***name));
+        let mut client_topics = self.topics.iter().filter(|(name, _)| !is_internal_topic(name));
         span < BASELINE_MAX && client_topics.any(|(_, topic)| topic.is_undecided())
     }
 
@@ -179,7 +180,7 @@ impl ClientWatch {
                 .unseen
                 .push("what clients did before that restart, because this controller was started later".to_owned());
         }
-        if let Some(topics) = list(&unseen_transactions) {
+        if let Some(topics) = abbreviate_names(&unseen_transactions) {
             verdict.unseen.push(format!("the end of transactions in {topics}, because the brokers don't report it"));
         }
 
@@ -187,7 +188,7 @@ impl ClientWatch {
         for (name, topic) in &self.topics {
             hanging.extend(topic.list_hanging_before(restarts).map(|number| format!("{name}-{number}")));
         }
-        if let Some(partitions) = list(&hanging) {
+        if let Some(partitions) = abbreviate_names(&hanging) {
             verdict.remarks.push(format!("a transaction has hung in {partitions} since before this controller saw a restart: `kafka-transactions.sh find-hanging` shows it, and `abort` ends it"));
         }
         verdict
@@ -210,7 +211,7 @@ impl ClientWatch {
         let mut awaited_groups = NameSample::default();
 
         for (name, topic) in &self.topics {
-            if INTERNAL_TOPICS.contains(&&**name) {
+            if is_internal_topic(name) {
                 continue;
             }
             let usage = topic.judge_writes(restarts, now);
@@ -274,7 +275,8 @@ impl ClientWatch {
                 DelayState::Awaited => awaited.add(name),
                 DelayState::Stopped(time) => {
                     let partitions =
-                        list(&Vec::from_iter(held.iter().map(|number| format!("{name}-{number}")))).unwrap_or_default();
+                        abbreviate_names(&Vec::from_iter(held.iter().map(|number| format!("{name}-{number}"))))
+                            .unwrap_or_default();
                     let seconds = time.as_secs();
                     let cause = format!(
                         "a transaction in {partitions} has not ended for {seconds} s, so read_committed consumers get \
@@ -314,7 +316,12 @@ impl ClientWatch {
     }
 }
 
-fn list(names: &[String]) -> Option<String> {
+fn is_internal_topic(name: &str) -> bool {
+    INTERNAL_TOPICS.contains(&name)
+}
+
+/// Joins the first few names for a sentence; `None` if there are none.
+fn abbreviate_names(names: &[String]) -> Option<String> {
     if names.is_empty() {
         return None;
     }

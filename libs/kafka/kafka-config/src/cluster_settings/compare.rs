@@ -109,7 +109,9 @@ fn compare_setting<B: Clone>(
     let brokers: Vec<_> = brokers.iter().filter(|(_, broker)| applies(setting, broker, controllers)).collect();
     let groups = group_by_value(setting, &brokers);
     // Where some brokers' files reveal a value that the others hide, that value is the best guess.
-    let theirs = &groups.iter().find(|group| group.value.normalized.is_some()).or(groups.first())?.value;
+    let revealed_group = groups.iter().find(|group| group.value.normalized.is_some());
+    let theirs = &revealed_group.or(groups.first())?.value;
+
     let is_overridden = brokers.iter().any(|(_, broker)| broker.overrides_cluster_default(setting));
     let any_hidden = groups.iter().any(|group| group.value.normalized.is_none()) || ours.normalized.is_none();
     // The fix for a mismatch that can't be removed: set `value`, and accept the difference by name.
@@ -118,20 +120,27 @@ fn compare_setting<B: Clone>(
     };
 
     let explicit = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
-    let (kind, fixes) = match explicit {
-        Some(class) if setting.role == SettingOwner::Plugin => (MismatchKind::Unloadable, with_acceptance(class)),
-        _ if setting.name == SUPER_USERS => match fix_super_users(&groups, &ours) {
+    let (kind, fixes) = if setting.role == SettingOwner::Plugin
+        && let Some(class) = explicit
+    {
+        (MismatchKind::Unloadable, with_acceptance(class))
+    } else if setting.name == SUPER_USERS {
+        match fix_super_users(&groups, &ours) {
             Some(fix) => (MismatchKind::Differs, vec![fix]),
             None if any_hidden => (MismatchKind::Unverified, Vec::new()),
             None => return None,
-        },
-        Some(explicit) if is_overridden || disagree(&groups) => {
-            let proposed = if setting.default.is_empty() { explicit } else { theirs };
-            (MismatchKind::BrokersDisagree, with_acceptance(proposed))
         }
-        _ if differs(setting, theirs, &ours) => (MismatchKind::Differs, vec![choose_fix(setting, theirs, &ours)]),
-        _ if any_hidden => (MismatchKind::Unverified, Vec::new()),
-        _ => return None,
+    } else if let Some(explicit) = explicit
+        && (is_overridden || disagree(&groups))
+    {
+        let proposed = if setting.default.is_empty() { explicit } else { theirs };
+        (MismatchKind::BrokersDisagree, with_acceptance(proposed))
+    } else if differs(setting, theirs, &ours) {
+        (MismatchKind::Differs, vec![choose_fix(setting, theirs, &ours)])
+    } else if any_hidden {
+        (MismatchKind::Unverified, Vec::new())
+    } else {
+        return None;
     };
 
     let shown = |value: &SettingValue<'_>| display(setting, value.normalized.clone());
@@ -144,17 +153,21 @@ fn applies(setting: &ComparedSetting, broker: &ClusterSettings, controllers: &Cl
     if [AUTHORIZER, SUPER_USERS, ALLOW_EVERYONE].contains(&setting.name) {
         let Some(authorizer) = SETTINGS.iter().find(|other| other.name == AUTHORIZER) else { return true };
         // An empty `authorizer.class.name` in the controllers' file switches authorization off on purpose.
-        let is_declined = controllers.value(authorizer).written == Some("");
+        if controllers.value(authorizer).written == Some("") {
+            return false;
+        }
         let has_authorizer = broker.value(authorizer).normalized.is_none_or(|class| !class.is_empty());
-        return !is_declined && (has_authorizer || setting.name == AUTHORIZER);
+        return has_authorizer || setting.name == AUTHORIZER;
     }
+
     // If Kafka 4 refuses the controllers' value, a broker in KRaft mode is expected to differ: its restart has removed
     // or raised that value, and the hand-over will do the same for the controllers.
     let ours = controllers.value(setting).normalized.unwrap_or_default();
-    !(broker.is_in_kraft_mode && advice(setting.name, &ours).is_some())
+    let is_expected_to_differ = broker.is_in_kraft_mode && advice(setting.name, &ours).is_some();
+    !is_expected_to_differ
 }
 
-/// The largest group is first.
+/// Groups the brokers by their value of the setting. The largest group is first.
 fn group_by_value<'a, B: Clone>(
     setting: &ComparedSetting,
     brokers: &[&(B, &'a ClusterSettings)],
@@ -168,6 +181,7 @@ fn group_by_value<'a, B: Clone>(
         let group = groups.entry((value.normalized.clone(), is_explicit));
         group.or_insert_with(|| BrokerGroup { value, brokers: Vec::new() }).brokers.push(id.clone());
     }
+
     let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| Reverse(group.brokers.len()));
     groups
@@ -176,8 +190,9 @@ fn group_by_value<'a, B: Clone>(
 /// Whether the brokers certainly have different values. A hidden value may equal any other value that is set
 /// explicitly.
 fn disagree<B>(groups: &[BrokerGroup<'_, B>]) -> bool {
-    let known = groups.iter().filter(|group| group.value.normalized.is_some()).count();
-    known > 1 || (groups.len() > 1 && groups.iter().any(|group| group.value.key.is_none()))
+    let known_values = groups.iter().filter(|group| group.value.normalized.is_some()).count();
+    let some_use_the_default = groups.iter().any(|group| group.value.key.is_none());
+    known_values > 1 || (groups.len() > 1 && some_use_the_default)
 }
 
 /// Whether the controllers' value certainly differs from the brokers', or they lack a setting that the brokers hide.
@@ -209,6 +224,7 @@ fn fix_super_users<B>(groups: &[BrokerGroup<'_, B>], ours: &SettingValue<'_>) ->
     if ours.key.is_none() && groups.iter().any(|group| group.value.normalized.is_none()) {
         return Some(ConfigFix::Copy(SUPER_USERS));
     }
+
     let present: BTreeSet<&str> = split_users(ours.normalized.as_deref()?).collect();
     let theirs = groups.iter().filter_map(|group| group.value.normalized.as_deref()).flat_map(split_users);
     let all: BTreeSet<&str> = theirs.chain(present.iter().copied()).collect();

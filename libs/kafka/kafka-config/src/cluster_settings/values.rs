@@ -61,6 +61,7 @@ impl ComparedSetting {
             None if name == ALLOW_EVERYONE => "false",
             None => "",
         };
+
         let mut setting = Self { name, role, keys, default: String::new() };
         setting.default = setting.normalize(name, default);
         setting
@@ -173,12 +174,12 @@ impl ClusterSettings {
             if key == "process.roles" && value.is_some_and(|roles| !roles.is_empty()) {
                 settings.is_in_kraft_mode = true;
             }
-            let Some(key) = SETTINGS.iter().flat_map(|setting| &setting.keys).copied().find(|known| *known == key)
-            else {
-                continue;
-            };
+
+            let mut compared_keys = SETTINGS.iter().flat_map(|setting| &setting.keys).copied();
+            let Some(key) = compared_keys.find(|compared| *compared == key) else { continue };
             let value = value.map(str::to_owned);
             match origin {
+                // A dynamic override takes precedence over the static value.
                 SettingOrigin::Static if settings.overrides.contains(key) => {}
                 SettingOrigin::Static => drop(settings.entries.insert(key, value)),
                 SettingOrigin::ClusterDefault => drop(settings.cluster_defaults.insert(key, value)),
@@ -194,7 +195,7 @@ impl ClusterSettings {
         settings
     }
 
-    /// Fills in the values that a running broker hides from its `file`.
+    /// Fills in the values that a running broker hides, by looking them up in its `file`.
     #[must_use]
     pub fn revealed_by(mut self, file: &Self) -> Self {
         for (key, value) in self.entries.iter_mut().filter(|(_, value)| value.is_none()) {

@@ -69,6 +69,7 @@ impl ControllerConfig {
         if properties.get_resolved(keys::PROCESS_ROLES)? != Some("controller") {
             return Err(invalid(keys::PROCESS_ROLES, "set it to controller"));
         }
+
         let node_id = parse(properties, keys::NODE_ID, parse_node_id)?
             .ok_or_else(|| invalid(keys::NODE_ID, "set it to an id that no broker has, for example 3000"))?;
         let data_dir = read_data_dir(properties)?;
@@ -113,6 +114,7 @@ impl ControllerConfig {
             (None, Some(_)) => self.quorum.voters.as_ref(),
             (peers, _) => peers.as_ref(),
         };
+
         let members: BTreeSet<_> =
             known.iter().flat_map(|voters| voters.0.keys().copied()).chain([self.node_id]).collect();
         let Some((key, voters)) =
@@ -120,6 +122,7 @@ impl ControllerConfig {
         else {
             return Ok(());
         };
+
         let named = join_ids(voters.0.keys());
         let members = join_ids(&members);
         let why = format!(
@@ -134,7 +137,7 @@ fn invalid(key: &str, why: impl fmt::Display) -> ConfigError {
     ConfigError::new(format!("{key}: {why}"))
 }
 
-/// The value of a key; `None` if it is absent or empty.
+/// Parses the value of a key; `None` if it is absent or empty.
 fn parse<T, E: fmt::Display>(
     properties: &Properties,
     key: &str,

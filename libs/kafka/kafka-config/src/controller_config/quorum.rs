@@ -175,8 +175,9 @@ impl QuorumConfig {
 
     /// The lists of addresses that brokers connect to, each with its key.
     pub(super) fn advertised_voter_lists(&self) -> impl Iterator<Item = (String, &QuorumVoters)> {
-        let own = self.voters.iter().map(|voters| (keys::VOTERS.to_owned(), voters));
-        own.chain(self.relays.iter().map(|(listener, voters)| (keys::relay(listener), voters)))
+        let controller_list = self.voters.iter().map(|voters| (keys::VOTERS.to_owned(), voters));
+        let relay_lists = self.relays.iter().map(|(listener, voters)| (keys::relay(listener), voters));
+        controller_list.chain(relay_lists)
     }
 
     /// Refuses wildcard addresses such as 0.0.0.0, which can be bound, but not connected to.
@@ -211,7 +212,8 @@ fn refuse_unknown_keys(properties: &Properties) -> Result<(), ConfigError> {
 
 fn read_relays(properties: &Properties) -> Result<BTreeMap<String, QuorumVoters>, ConfigError> {
     let mut relays = BTreeMap::new();
-    for (key, listener) in properties.keys().filter_map(|key| Some((key, key.strip_prefix(keys::RELAY_PREFIX)?))) {
+    for key in properties.keys() {
+        let Some(listener) = key.strip_prefix(keys::RELAY_PREFIX) else { continue };
         let Some(voters) = parse(properties, key, str::parse)? else { continue };
         if relays.insert(listener.to_uppercase(), voters).is_some() {
             return Err(invalid(
@@ -230,7 +232,8 @@ fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, ConfigError> 
         let (name, address) =
             entry.split_once("://").ok_or_else(|| ConfigError::new("write each listener as NAME://HOST:PORT"))?;
         let host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-        if listeners.insert(name.to_uppercase(), parse_host_port(&format!("{host}{address}"))?).is_some() {
+        let address = parse_host_port(&format!("{host}{address}"))?;
+        if listeners.insert(name.to_uppercase(), address).is_some() {
             return Err(ConfigError::new(format!("it names {name} twice")));
         }
     }
@@ -239,7 +242,9 @@ fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, ConfigError> 
 
 fn read_peer_protocol(properties: &Properties) -> Result<PeerProtocol, ConfigError> {
     let protocol = parse(properties, keys::PEER_PROTOCOL, str::parse::<SecurityProtocol>)?.map(SecurityProtocol::name);
-    match (protocol, properties.get_resolved(keys::PEER_KEYSTORE)?, properties.get_resolved(keys::PEER_TRUSTSTORE)?) {
+    let keystore = properties.get_resolved(keys::PEER_KEYSTORE)?;
+    let truststore = properties.get_resolved(keys::PEER_TRUSTSTORE)?;
+    match (protocol, keystore, truststore) {
         (None, None, None) => Ok(PeerProtocol::Unset),
         (Some("PLAINTEXT"), None, None) => Ok(PeerProtocol::Plaintext),
         (None | Some("SSL"), Some(keystore), Some(truststore)) => {
@@ -256,6 +261,7 @@ fn read_peer_protocol(properties: &Properties) -> Result<PeerProtocol, ConfigErr
     }
 }
 
+/// Parses the metadata version of a new log, which must be one at which a migration can begin.
 fn parse_first_version(text: &str) -> Result<MetadataVersion, ConfigError> {
     let version: MetadataVersion = text.parse().map_err(|error| ConfigError::new(format!("{error}")))?;
     if !version.supports_zk_migration_start() {

@@ -33,12 +33,12 @@ pub struct InheritedConfigs<'a> {
 impl<'a> InheritedConfigs<'a> {
     /// What topics inherit on this controller. `file` is the content of its configuration file.
     pub fn of(image: &'a MetadataImage, controller: Option<NodeId>, file: &'a BTreeMap<String, String>) -> Self {
-        let own = controller.and_then(|id| image.config(&ConfigResource::broker(Some(id))));
-        let all = image.config(&ConfigResource::broker(None));
+        let of_controller = controller.and_then(|id| image.config(&ConfigResource::broker(Some(id))));
+        let of_all_brokers = image.config(&ConfigResource::broker(None));
         Self {
             layers: [
-                (ConfigSource::Controller, own),
-                (ConfigSource::AllBrokers, all),
+                (ConfigSource::Controller, of_controller),
+                (ConfigSource::AllBrokers, of_all_brokers),
                 (ConfigSource::File, Some(file)),
             ],
         }
@@ -62,8 +62,8 @@ impl<'a> InheritedConfigs<'a> {
     /// The value of a config that the topic does not set itself, and where that value comes from.
     pub fn value(&self, def: &ConfigDef) -> (Option<Cow<'a, str>>, ConfigSource) {
         for (source, configs) in self.layers {
-            let set = def.synonyms.iter().find_map(|name| Some((*name, configs?.get(*name)?)));
-            if let Some((name, value)) = set {
+            let first_synonym = def.synonyms.iter().find_map(|name| Some((*name, configs?.get(*name)?)));
+            if let Some((name, value)) = first_synonym {
                 return (Some(convert_to_millis(name, value)), source);
             }
         }

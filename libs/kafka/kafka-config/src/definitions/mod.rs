@@ -138,6 +138,7 @@ impl ConfigDefs {
         if !self.is_of_brokers() {
             return None;
         }
+
         let (_, base) = name.strip_prefix(LISTENER_PREFIX)?.split_once('.')?;
         let of_mechanism = SASL_MECHANISM_CONFIGS.into_iter().find(|config| base.ends_with(config));
         self.get(of_mechanism.unwrap_or(base))
@@ -178,7 +179,7 @@ impl ConfigDefs {
 
     /// Whether Kafka treats two values of a config as equal.
     pub(crate) fn are_values_equivalent(&self, name: &str, one: &str, other: &str) -> bool {
-        // Kafka 3.9 has some lists as plain texts, for example log.dirs.
+        // Strings are compared as lists, because Kafka 3.9 defines some lists as strings, for example `log.dirs`.
         let config_type = match self.resolve_name(name) {
             Some(def) if def.config_type != ConfigType::String => def.config_type,
             _ => ConfigType::List,

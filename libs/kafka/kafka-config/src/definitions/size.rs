@@ -50,6 +50,7 @@ pub fn check_total_size(configs: &BTreeMap<String, String>) -> Result<(), Config
 fn json_bytes(text: &str) -> usize {
     let bytes = text.bytes().map(|byte| match byte {
         b'"' | b'\\' => 2,
+        // A control character is written as `\u00XX`.
         0..b' ' => 6,
         _ => 1,
     });

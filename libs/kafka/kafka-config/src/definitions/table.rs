@@ -23,10 +23,10 @@ pub(super) fn rows() -> impl Iterator<Item = Result<DefinitionRow, ConfigError>>
     TABLE
         .lines()
         .skip(1)
-        .map(|line| row(line).ok_or_else(|| ConfigError::new(format!("a line that is not understood: {line}"))))
+        .map(|line| parse_row(line).ok_or_else(|| ConfigError::new(format!("a line that is not understood: {line}"))))
 }
 
-fn row(line: &'static str) -> Option<DefinitionRow> {
+fn parse_row(line: &'static str) -> Option<DefinitionRow> {
     let columns: Vec<&'static str> = line.split('\t').collect();
     let &[resource, name, config_type, default, valid, synonyms, mark] = columns.as_slice() else { return None };
     if name.is_empty() {

@@ -114,9 +114,8 @@ impl EffectiveConfigs<'_> {
 
         let bytes = RetentionLimits::of(self, "bytes");
         let ms = RetentionLimits::of(self, "ms");
-        // Any negative number of bytes means unlimited; for milliseconds, only -1 is allowed.
-        bytes.check_local(bytes.total > UNBOUNDED)?;
-        ms.check_local(ms.total != UNBOUNDED)?;
+        bytes.check_local_within_total()?;
+        ms.check_local_within_total()?;
         if self.boolean(COPY_DISABLE) {
             bytes.check_local_equals_total()?;
             ms.check_local_equals_total()?;
@@ -124,11 +123,12 @@ impl EffectiveConfigs<'_> {
         Ok(())
     }
 
-    fn read<T>(&self, name: &str, read: impl FnOnce(ParsedValue<'_>) -> Option<T>) -> Option<T> {
+    /// Parses the topic's own value, or else the inherited one, and passes it to `convert`.
+    fn read<T>(&self, name: &str, convert: impl FnOnce(ParsedValue<'_>) -> Option<T>) -> Option<T> {
         let def = self.defs.get(name)?;
         let own = self.configs.get(name).map(|value| Cow::Borrowed(value.as_str()));
         let value = own.or_else(|| self.inherited.value(def).0)?;
-        read(def.config_type.parse(&value)?)
+        convert(def.config_type.parse(&value)?)
     }
 
     /// The value of a numeric config. Every config that is read here has a default, and set values have been checked.
@@ -165,11 +165,12 @@ impl RetentionLimits {
         Self { unit, total, local: topic.integer(&format!("local.retention.{unit}")) }
     }
 
-    /// Checks that the local retention does not exceed the total one. `is_bounded` is false if the total is unlimited.
-    fn check_local(&self, is_bounded: bool) -> Result<(), ConfigRefusal> {
+    /// Checks that the local retention does not exceed the total one. Any negative total means unlimited.
+    fn check_local_within_total(&self) -> Result<(), ConfigRefusal> {
         let Self { unit, total, local } = self;
-        let is_more = *local == UNBOUNDED || local > total;
-        if is_bounded && *local != SAME_AS_TOTAL_RETENTION && is_more {
+        let is_total_bounded = *total > UNBOUNDED;
+        let exceeds_total = *local == UNBOUNDED || local > total;
+        if is_total_bounded && *local != SAME_AS_TOTAL_RETENTION && exceeds_total {
             return refuse_conflict(
                 format!("local.retention.{unit} is {local}, which is more than retention.{unit}, which is {total}"),
                 "lower the first or raise the second; a local retention of -2 follows the other, and -1 has no bound",
@@ -178,7 +179,7 @@ impl RetentionLimits {
         Ok(())
     }
 
-    /// If nothing is copied to remote storage any longer, what brokers keep is all there is.
+    /// Checks that both retentions are equal, as they must be once nothing is copied to remote storage any longer.
     fn check_local_equals_total(&self) -> Result<(), ConfigRefusal> {
         let Self { unit, total, local } = self;
         if *local != SAME_AS_TOTAL_RETENTION && local != total {

@@ -71,6 +71,7 @@ impl ConfigValidator {
         if text == INHERITED_POOL_SIZE_RULE {
             return Some(Self::RangeOr { min: 1.0, max: None, or: -1.0 });
         }
+
         if let Some(listed) = text.strip_prefix("(case insensitive) ") {
             return parse_list(listed).map(Self::InAnyCase);
         }
@@ -78,6 +79,7 @@ impl ConfigValidator {
             let (min, max) = parse_range(range)?;
             return Some(Self::RangeOr { min: min?, max, or: or.parse().ok()? });
         }
+
         match config_type {
             ConfigType::Int | ConfigType::Short | ConfigType::Long | ConfigType::Double => {
                 parse_range(text).map(|(min, max)| Self::Range { min, max })
@@ -150,7 +152,7 @@ fn number(value: &ParsedValue<'_>) -> Option<f64> {
     }
 }
 
-/// `[1,...,9]`, `[1,...]` or `[...,9]`.
+/// Parses `[1,...,9]`, `[1,...]` or `[...,9]` into the lower and the upper bound.
 fn parse_range(text: &str) -> Option<(Option<f64>, Option<f64>)> {
     let inside = text.strip_prefix('[')?.strip_suffix(']')?;
     let (min, max) = inside.split_once("...")?;
@@ -158,7 +160,7 @@ fn parse_range(text: &str) -> Option<(Option<f64>, Option<f64>)> {
     Some((bound(min.trim_end_matches(','))?, bound(max.trim_start_matches(','))?))
 }
 
-/// `[a, b]`
+/// Parses a list such as `[a, b]`.
 fn parse_list(text: &'static str) -> Option<Vec<&'static str>> {
     let inside = text.strip_prefix('[')?.strip_suffix(']')?;
     Some(inside.split(", ").collect())
@@ -168,13 +170,14 @@ fn parse_list(text: &'static str) -> Option<Vec<&'static str>> {
 /// if that has a production version; or either of them followed by more numbers.
 fn is_version(known: &[&str], text: &str) -> bool {
     // Before 1.0, a release number had three parts.
-    let numbers = if text.starts_with("0.") { 3 } else { 2 };
+    let release_parts = if text.starts_with("0.") { 3 } else { 2 };
     // As in Java's `split`, trailing dots add no parts: `3.9.` is looked up unchanged, and is not a version.
     let parts: Vec<&str> = text.trim_end_matches('.').split('.').collect();
-    let name = match parts.get(..numbers) {
-        Some(first) if parts.len() > numbers => first.join("."),
+    let name = match parts.get(..release_parts) {
+        Some(release) if parts.len() > release_parts => release.join("."),
         _ => text.to_owned(),
     };
+
     let production_count = known.iter().position(|version| *version == LATEST_PRODUCTION).map_or(0, |last| last + 1);
     let has_that_release = |version: &&str| version.split("-IV").next() == Some(name.as_str());
     known.contains(&name.as_str()) || known.iter().take(production_count).any(has_that_release)

@@ -29,9 +29,9 @@ pub fn needed_at_start(image: &MetadataImage, id: NodeId) -> BTreeMap<String, St
         image.config(&resource).into_iter().flatten()
     };
     // Kafka ignores settings of a listener that are set for all brokers (`DynamicBrokerConfig.perBrokerConfigs`).
-    let of_all = configs_of(String::new()).filter(|(name, _)| sets_threads(name));
-    let own = configs_of(id.to_string()).filter(|(name, _)| sets_threads(name) || sets_listeners(name));
-    of_all.chain(own).map(|(name, value)| (name.clone(), value.clone())).collect()
+    let of_all_brokers = configs_of(String::new()).filter(|(name, _)| sets_threads(name));
+    let of_this_broker = configs_of(id.to_string()).filter(|(name, _)| sets_threads(name) || sets_listeners(name));
+    of_all_brokers.chain(of_this_broker).map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
 fn sets_threads(name: &str) -> bool {

@@ -13,6 +13,9 @@ pub const METRIC_REPORTERS: &str = "metric.reporters";
 const TIMESTAMP_LIMIT: &str = "log.message.timestamp.after.max.ms";
 const REMOTE_THREADS: &str = "remote.log.manager.thread.pool.size";
 
+/// Kafka 3.9's default for [`REMOTE_THREADS`].
+const OLD_REMOTE_THREADS: &str = "10";
+
 /// A setting whose default has changed.
 #[derive(Debug)]
 pub struct ChangedDefault {
@@ -87,27 +90,37 @@ pub const CHANGED_DEFAULTS: [ChangedDefault; 15] = [
     adopted("process.roles", "\"\"", "", REQUIRED),
     kept("remote.log.manager.copier.thread.pool.size", "-1", "10", OF_REMOTE_TASKS),
     kept("remote.log.manager.expiration.thread.pool.size", "-1", "10", OF_REMOTE_TASKS),
-    kept(REMOTE_THREADS, "10", "2", "As before: by default Kafka 4 has two of these threads."),
+    kept(REMOTE_THREADS, OLD_REMOTE_THREADS, "2", "As before: by default Kafka 4 has two of these threads."),
     adopted("sasl.oauthbearer.expected.audience", "null", "\"\"", "both mean that none is named"),
 ];
 
 impl BrokerConfig {
     /// Adds the lines that keep the old defaults to `new`, which has this broker's other settings.
     pub(super) fn keep_defaults(&self, new: &mut Properties) {
-        for ChangedDefault { name, old, handling, .. } in &CHANGED_DEFAULTS {
-            let DefaultHandling::Kept(comment) = handling else { continue };
-            let has_remote_storage = self.is_enabled("remote.log.storage.system.enable") == Some(true);
-            let value = match *name {
-                METRIC_REPORTERS => self.list_reporters(new.get(name)),
-                _ if new.get(name).is_some() => None,
-                _ if name.starts_with("remote.") && !has_remote_storage => None,
-                _ if name.starts_with("remote.") => Some(self.written.get(REMOTE_THREADS).unwrap_or("10").to_owned()),
-                _ => Some((*old).to_owned()),
-            };
-            if let Some(value) = value {
-                new.set_with_comment(name, value, comment);
+        for setting in &CHANGED_DEFAULTS {
+            let DefaultHandling::Kept(comment) = setting.handling else { continue };
+            if let Some(value) = self.choose_kept_value(setting, new.get(setting.name)) {
+                new.set_with_comment(setting.name, value, comment);
             }
         }
+    }
+
+    /// The value with which Kafka 4 behaves as Kafka 3 did, given the `written` one. `None` if no line is needed.
+    fn choose_kept_value(&self, setting: &ChangedDefault, written: Option<&str>) -> Option<String> {
+        if setting.name == METRIC_REPORTERS {
+            return self.list_reporters(written);
+        }
+        if written.is_some() {
+            return None;
+        }
+        if !setting.name.starts_with("remote.") {
+            return Some(setting.old.to_owned());
+        }
+
+        // In Kafka 3 all thread pools of remote storage had the same size by default.
+        let has_remote_storage = self.is_enabled("remote.log.storage.system.enable") == Some(true);
+        let pool_size = self.written.get(REMOTE_THREADS).unwrap_or(OLD_REMOTE_THREADS);
+        if has_remote_storage { Some(pool_size.to_owned()) } else { None }
     }
 
     /// The `metric.reporters` with which Kafka 4 loads the same reporters as Kafka 3 did. Returns `None` if the

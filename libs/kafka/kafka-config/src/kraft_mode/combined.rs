@@ -20,11 +20,13 @@ impl BrokerConfig {
         // Without this key, Kafka looks for the metadata log in the first of `log.dirs`, which is where it is. With it,
         // Kafka would start an empty log, and treat all replicas as strays.
         node.remove(METADATA_LOG_DIR);
+
         let (listeners, advertised) = self.find_listeners();
         if let Some(advertised) = &advertised {
             node.set("advertised.listeners", advertised);
         }
         node.set("listeners", &listeners);
+
         if let Some(address) = voters.0.get(&id)
             && let Some((_, port)) = split_address(address)
         {
@@ -33,7 +35,9 @@ impl BrokerConfig {
             let of_broker =
                 advertised.filter(|list| !list.is_empty()).unwrap_or_else(|| listeners.replace("://0.0.0.0:", "://:"));
             node.set("advertised.listeners", of_broker);
-            VoterListener { name: self.controllers_listener(), bound: &format!(":{port}"), voter_address: address }
+
+            let bound = format!(":{port}");
+            VoterListener { name: self.controllers_listener(), bound: &bound, voter_address: address }
                 .add_to(&mut node);
             node.set("process.roles", "broker,controller");
             node.set(BROKER_SESSION, self.kraft_session().as_millis());
@@ -79,12 +83,13 @@ pub fn propose_voters(brokers: &[(NodeId, BrokerConfig)]) -> Result<QuorumVoters
     let lists: Vec<_> = brokers.iter().map(|(_, config)| config.find_listeners().0).collect();
     let entries = lists.iter().flat_map(|list| list.split(','));
     let taken: BTreeSet<u16> = entries.filter_map(|entry| entry.rsplit_once(':')?.1.trim().parse().ok()).collect();
+
     let mut voters = QuorumVoters::default();
     for (id, config) in brokers {
         // A single node may advertise an address that only works from outside its container.
         let host = if brokers.len() == 1 { "localhost".to_owned() } else { config.find_host().ok_or(*id)? };
-        let mut addresses =
-            (FIRST_PORT..=u16::MAX).filter(|port| !taken.contains(port)).map(|port| format!("{host}:{port}"));
+        let free_ports = (FIRST_PORT..=u16::MAX).filter(|port| !taken.contains(port));
+        let mut addresses = free_ports.map(|port| format!("{host}:{port}"));
         let address = addresses.find(|address| !voters.0.values().any(|other| other == address)).ok_or(*id)?;
         voters.0.insert(*id, address);
     }

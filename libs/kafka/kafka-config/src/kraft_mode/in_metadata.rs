@@ -78,40 +78,38 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
         _ => return (vec![record], None),
     };
     let Some(name) = record.name.strip_prefix(prefix) else { return (vec![record], None) };
-    let change = |is_left_out, what: String| {
-        Some(ConfigChange {
-            resource: describe_resource(kind, &record.resource_name),
-            name: record.name.clone(),
-            is_left_out,
-            what,
-        })
+
+    let replaced = |what: String| ConfigChange {
+        resource: describe_resource(kind, &record.resource_name),
+        name: record.name.clone(),
+        is_left_out: false,
+        what,
     };
+    let left_out = |why: &str| ConfigChange { is_left_out: true, ..replaced(why.to_owned()) };
+
     match name {
-        "message.format.version" => {
-            (Vec::new(), change(true, "every message is written in the newest format".to_owned()))
-        }
+        "message.format.version" => (Vec::new(), Some(left_out("every message is written in the newest format"))),
         "message.downconversion.enable" => {
-            (Vec::new(), change(true, "messages are no longer converted to older formats".to_owned()))
+            (Vec::new(), Some(left_out("messages are no longer converted to older formats")))
         }
         "message.timestamp.difference.max.ms" => {
             // Kafka 3 uses this value for the "before" and the "after" limit, unless that limit is set itself
             // (KIP-937).
             let names = ["before", "after"].map(|side| format!("{prefix}message.timestamp.{side}.max.ms"));
             let names: Vec<String> = names.into_iter().filter(|name| !is_set(name)).collect();
-            let what = match names.as_slice() {
-                [] => "the limits of both sides are set and take precedence".to_owned(),
-                names => format!("became {} of the same value", names.join(" and ")),
+            let change = match names.as_slice() {
+                [] => left_out("the limits of both sides are set and take precedence"),
+                names => replaced(format!("became {} of the same value", names.join(" and "))),
             };
-            let change = change(names.is_empty(), what);
-            (names.into_iter().map(|name| ConfigRecord { name, ..record.clone() }).collect(), change)
+            (names.into_iter().map(|name| ConfigRecord { name, ..record.clone() }).collect(), Some(change))
         }
         "segment.bytes" => {
             let value = record.value.as_deref().map_or("", str::trim);
             if check_for_kafka_4(kind, &record.name, value).is_ok() {
                 return (vec![record], None);
             }
-            let change = change(false, format!("raised from {value} to {SEGMENT_BYTES_MIN}, the minimum in Kafka 4.x"));
-            (vec![ConfigRecord { value: Some(SEGMENT_BYTES_MIN.to_string()), ..record }], change)
+            let change = replaced(format!("raised from {value} to {SEGMENT_BYTES_MIN}, the minimum in Kafka 4.x"));
+            (vec![ConfigRecord { value: Some(SEGMENT_BYTES_MIN.to_string()), ..record }], Some(change))
         }
         _ => (vec![record], None),
     }

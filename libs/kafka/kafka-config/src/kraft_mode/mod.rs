@@ -110,8 +110,8 @@ impl BrokerConfig {
         controller
     }
 
-    /// Makes the controllers' own user a super user. They must be able to talk to each other before they can read any
-    /// ACL.
+    /// Makes the controllers' own user a super user, because the controllers must be able to talk to each other before
+    /// they can read any ACL.
     fn add_controllers_user(&self, controller: &mut Properties) {
         if self.adds_login() && self.has_authorizer() {
             let users = self.properties.get(SUPER_USERS).map(str::trim).filter(|users| !users.is_empty());
@@ -136,13 +136,14 @@ impl BrokerConfig {
     pub(crate) fn select_controller_settings(&self, listener: &str) -> Properties {
         let listener_prefix = format!("listener.name.{}.", listener.to_lowercase());
         let all = self.without_zookeeper();
-        let mut selected = Properties::new();
         let is_plugin = |(key, value): (&str, &str)| match key {
             "authorizer.class.name" => !["", STANDARD_AUTHORIZER].contains(&value.trim()),
             _ => key == "principal.builder.class" || role_of(key) == Some(SettingOwner::Plugin),
         };
         let has_plugin = all.iter().any(is_plugin);
         let is_needed = |key: &str| is_controller_setting(key, has_plugin) || key.starts_with(&listener_prefix);
+
+        let mut selected = Properties::new();
         for (key, value) in all.iter().filter(|(key, _)| is_needed(key)) {
             selected.set(key, value);
         }
@@ -158,10 +159,11 @@ impl BrokerConfig {
     /// or everything.
     pub fn needs_login(&self) -> bool {
         let has_login = |name: &str| {
-            let own = self.get(&format!("listener.name.{}.{CLIENT_AUTH}", name.to_lowercase()));
+            let listener_key = format!("listener.name.{}.{CLIENT_AUTH}", name.to_lowercase());
+            let client_auth = self.get(&listener_key).or(self.get(CLIENT_AUTH));
             // A protocol that can't be read, for example behind a config provider, may be one with a login.
             let protocol = SecurityProtocol::in_map(self.get(PROTOCOL_MAP), name).ok().flatten();
-            protocol.is_none_or(|protocol| protocol.has_login(own.or(self.get(CLIENT_AUTH))))
+            protocol.is_none_or(|protocol| protocol.has_login(client_auth))
         };
         let listeners = self.listeners();
         self.has_authorizer()
@@ -199,7 +201,7 @@ impl BrokerConfig {
         self.needs_login() && self.protocols_with_controllers().is_none()
     }
 
-    /// Settings that are the same on all nodes of a KRaft cluster.
+    /// Adds the settings that are the same on all nodes of a KRaft cluster.
     fn add_shared_settings(&self, properties: &mut Properties, quorum: &QuorumAddresses) {
         let listener = self.controllers_listener();
         properties.set("controller.quorum.voters", &quorum.voters);
@@ -210,7 +212,8 @@ impl BrokerConfig {
         }
 
         let protocols = self.properties.get(PROTOCOL_MAP).unwrap_or(PROTOCOLS);
-        let protocol = match (self.needs_login(), self.properties.get("ssl.keystore.location").is_some()) {
+        let has_keystore = self.properties.get("ssl.keystore.location").is_some();
+        let protocol = match (self.needs_login(), has_keystore) {
             (false, _) => "PLAINTEXT",
             (true, false) => "SASL_PLAINTEXT",
             (true, true) => "SASL_SSL",
@@ -233,21 +236,23 @@ impl BrokerConfig {
     /// Copies the settings that are still accepted, with their current names and values.
     fn copy_accepted_settings(&self, target: &mut Properties) {
         for (key, value) in self.written.iter() {
-            match (key, advice(key, self.properties.get(key).unwrap_or_default())) {
-                (_, None) => target.set(key, oauth::with_current_handler(remove_empty_and_duplicates(key, value))),
-                ("authorizer.class.name", Some(_)) => target.set(key, STANDARD_AUTHORIZER),
-                ("delegation.token.master.key", Some(_)) => target.set("delegation.token.secret.key", value),
-                (
-                    "metrics.jmx.blacklist" | "metrics.jmx.whitelist" | "log.message.timestamp.difference.max.ms",
-                    Some(advice),
-                ) => {
+            let Some(advice) = advice(key, self.properties.get(key).unwrap_or_default()) else {
+                target.set(key, oauth::with_current_handler(remove_empty_and_duplicates(key, value)));
+                continue;
+            };
+
+            // The setting is no longer accepted as it is. These are replaced, and all others are left out.
+            match key {
+                "authorizer.class.name" => target.set(key, STANDARD_AUTHORIZER),
+                "delegation.token.master.key" => target.set("delegation.token.secret.key", value),
+                "metrics.jmx.blacklist" | "metrics.jmx.whitelist" | "log.message.timestamp.difference.max.ms" => {
                     for name in &advice.replacements {
                         if self.written.get(name).is_none() {
                             target.set(name, value);
                         }
                     }
                 }
-                ("log.segment.bytes", Some(_)) => target.set(key, SEGMENT_BYTES_MIN),
+                "log.segment.bytes" => target.set(key, SEGMENT_BYTES_MIN),
                 _ => {}
             }
         }
@@ -259,7 +264,13 @@ const LISTS: [&str; 4] = ["listeners", "advertised.listeners", "log.dirs", PROTO
 
 /// A list without its empty and repeated entries, which Kafka 4 refuses (KIP-1161), and any other value as it is.
 fn remove_empty_and_duplicates(key: &str, value: &str) -> String {
-    let is_list = ConfigDefs::broker().resolve_name(key).is_some_and(|def| def.config_type == ConfigType::List);
+    let is_typed_as_list =
+        ConfigDefs::broker().resolve_name(key).is_some_and(|def| def.config_type == ConfigType::List);
+    let is_list = is_typed_as_list || LISTS.contains(&key);
+    if !is_list {
+        return value.to_owned();
+    }
+
     let entries: Vec<&str> = value.split(',').map(str::trim).collect();
     let mut kept: Vec<&str> = Vec::new();
     for entry in &entries {
@@ -267,14 +278,15 @@ fn remove_empty_and_duplicates(key: &str, value: &str) -> String {
             kept.push(entry);
         }
     }
-    let is_fine = entries.len() == 1 || kept.len() == entries.len();
-    if is_fine || !(is_list || LISTS.contains(&key)) { value.to_owned() } else { kept.join(",") }
+
+    let is_clean = entries.len() == 1 || kept.len() == entries.len();
+    if is_clean { value.to_owned() } else { kept.join(",") }
 }
 
 /// Whether a controller needs this setting. Settings that Kafka does not know may belong to a plug-in, so they are
 /// needed if the controller has one.
 fn is_controller_setting(key: &str, has_plugin: bool) -> bool {
-    // Copied values may refer to the providers.
+    // Config providers are needed because the copied values may refer to them.
     const PREFIXES: [&str; 3] = ["config.providers", "authorizer.", "ssl."];
     match role_of(key) {
         Some(role) => role.is_handed_over(),

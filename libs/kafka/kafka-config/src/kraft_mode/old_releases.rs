@@ -32,6 +32,7 @@ impl BrokerConfig {
                 new.set_with_comment(key, value, comment);
             }
         };
+
         if release <= BrokerRelease::V2_8 {
             const COMMENT: &str = "As before: Kafka 2 derived this from host.name and port, or their advertised forms.";
             let (listener, advertised) = derive_listeners(written);
@@ -42,6 +43,7 @@ impl BrokerConfig {
                 keep("advertised.listeners", advertised, COMMENT);
             }
         }
+
         if release < BrokerRelease::V3_4 {
             let time = written("transactional.id.expiration.ms").unwrap_or(SEVEN_DAYS_MS).to_owned();
             keep(

@@ -51,7 +51,8 @@ pub struct PluginClass {
 }
 
 impl PluginClass {
-    /// `None` if every release has it, or it is not a class name, like the short names of Kafka's own assignors.
+    /// The class that `setting` names. `None` if every release has that class, or if `name` is not a class name:
+    /// Kafka's own assignors, for example, have short names.
     fn named(name: &str, setting: &str) -> Option<Self> {
         let name = name.trim();
         let is_class = name.contains('.')
@@ -77,6 +78,7 @@ pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
             None if key.starts_with("config.providers.") && key.ends_with(".class") => value.to_owned(),
             _ => continue,
         };
+
         let class_path = key.strip_suffix(".class.name").and_then(|prefix| config.get(&format!("{prefix}.class.path")));
         for name in names.split(',') {
             if let Some(mut class) = PluginClass::named(name, key) {

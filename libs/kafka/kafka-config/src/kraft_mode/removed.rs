@@ -140,11 +140,11 @@ pub fn advice(key: &str, value: &str) -> Option<SettingAdvice> {
         return replaced(Vec::new(), "Kafka 4.x has a default of its own, and refuses -1".to_owned());
     }
 
-    let fits = |removed: &&RemovedSetting| match removed.name.strip_suffix('*') {
+    let matches_key = |removed: &&RemovedSetting| match removed.name.strip_suffix('*') {
         Some(prefix) => key.starts_with(prefix),
         None => key == removed.name,
     };
-    let removed = REMOVED.iter().find(fits)?;
+    let removed = REMOVED.iter().find(matches_key)?;
     replaced(removed.replacements.iter().map(|name| (*name).to_owned()).collect(), removed.why.to_owned())
 }
 

@@ -16,10 +16,14 @@ pub fn find_refusals(properties: &Properties) -> Vec<String> {
     let values = config.all().filter(|(_, value)| !has_reference(value));
     let invalid = values.filter_map(|(name, value)| ConfigDefs::broker().check_value(name, value).err());
     let mut refusals: Vec<String> = invalid.map(|reason| reason.to_string()).collect();
-    if config.get("listeners").is_none() || read_list(&config, "listeners").is_some() {
-        refusals.extend(check_listeners(&config));
-        refusals.extend(check_inter_broker_listener(&config));
+
+    // The remaining rules need the listeners' names. If those come from a config provider, only the broker knows them.
+    if config.get("listeners").is_some_and(has_reference_entry) {
+        return refusals;
     }
+
+    refusals.extend(check_listeners(&config));
+    refusals.extend(check_inter_broker_listener(&config));
     refusals
 }
 
@@ -29,10 +33,12 @@ fn check_listeners(config: &BrokerConfig) -> Vec<String> {
     if listeners.iter().collect::<BTreeSet<_>>().len() < listeners.len() {
         refusals.push("two of the broker's listeners have the same name".to_owned());
     }
-    for name in list_listener_names(config, "controller.listener.names").iter().filter(|name| listeners.contains(name))
-    {
+
+    let controller_listeners = list_listener_names(config, "controller.listener.names");
+    for name in controller_listeners.iter().filter(|name| listeners.contains(name)) {
         refusals.push(format!("{name} is both a listener of the broker and of the controllers"));
     }
+
     if let Some(protocols) = read_list(config, "listener.security.protocol.map") {
         let mapped: BTreeSet<_> =
             protocols.split(',').filter_map(|entry| Some(entry.split_once(':')?.0.trim().to_uppercase())).collect();
@@ -40,9 +46,12 @@ fn check_listeners(config: &BrokerConfig) -> Vec<String> {
             refusals.push(format!("listener.security.protocol.map lacks the listener {name}"));
         }
     }
-    let advertised = list_listener_names(config, "advertised.listeners");
-    for name in advertised.iter().filter(|name| !listeners.is_empty() && !listeners.contains(name)) {
-        refusals.push(format!("advertised.listeners has {name}, which is not in listeners"));
+
+    if !listeners.is_empty() {
+        let advertised = list_listener_names(config, "advertised.listeners");
+        for name in advertised.iter().filter(|name| !listeners.contains(name)) {
+            refusals.push(format!("advertised.listeners has {name}, which is not in listeners"));
+        }
     }
     refusals
 }
@@ -53,6 +62,7 @@ fn check_inter_broker_listener(config: &BrokerConfig) -> Vec<String> {
     if config.get("security.inter.broker.protocol").is_some() {
         refusals.push("inter.broker.listener.name and security.inter.broker.protocol exclude each other".to_owned());
     }
+
     let key = if config.get("advertised.listeners").is_some() { "advertised.listeners" } else { "listeners" };
     let advertised = list_listener_names(config, key);
     if !advertised.is_empty() && !advertised.contains(&name) {
@@ -61,7 +71,7 @@ fn check_inter_broker_listener(config: &BrokerConfig) -> Vec<String> {
     refusals
 }
 
-/// The names in a list of listeners, in upper case; none if the list is absent or unreadable.
+/// The names in a list of listeners, in upper case; none if the list is absent or has a reference as an entry.
 fn list_listener_names(config: &BrokerConfig, key: &str) -> Vec<String> {
     let entries =
         read_list(config, key).unwrap_or_default().split(',').map(str::trim).filter(|entry| !entry.is_empty());
@@ -70,12 +80,12 @@ fn list_listener_names(config: &BrokerConfig, key: &str) -> Vec<String> {
 
 /// The value of `key`, unless an entry of it is a reference that only the broker can resolve.
 fn read_list<'a>(config: &'a BrokerConfig, key: &str) -> Option<&'a str> {
-    config.get(key).filter(|list| !list.split(',').any(is_reference))
+    config.get(key).filter(|list| !has_reference_entry(list))
 }
 
-/// Whether an entry of a list is a reference as a whole, so that not even the listener's name is known.
-fn is_reference(entry: &str) -> bool {
-    entry.trim().starts_with("${")
+/// Whether any entry of a list begins with a reference to a config provider, so that its listener's name is unknown.
+fn has_reference_entry(list: &str) -> bool {
+    list.split(',').any(|entry| entry.trim().starts_with("${"))
 }
 
 #[cfg(test)]

@@ -17,26 +17,28 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
     let voters: QuorumVoters = get("controller.quorum.voters")?.parse()?;
     let controller_listener = get("controller.listener.names")?;
     let mut protocols = get(PROTOCOL_MAP)?.split(',').filter_map(|entry| entry.split_once(':'));
-    let protocol =
-        protocols.find(|(name, _)| name.trim() == controller_listener).ok_or_else(|| missing(PROTOCOL_MAP))?.1.trim();
+    let (_, protocol) =
+        protocols.find(|(name, _)| name.trim() == controller_listener).ok_or_else(|| missing(PROTOCOL_MAP))?;
+    let protocol = protocol.trim();
+    let uses_tls = protocol.ends_with("SSL");
+    let uses_sasl = protocol.starts_with("SASL_");
 
     let mut new = old.as_broker(id, &QuorumAddresses { node_id: id, voters, data_dir: Default::default() });
+    // The broker's name for the controllers' listener, which may differ from the controllers' own name for it.
     let name = old.controllers_listener();
     let listener_prefix = format!("listener.name.{}.", name.to_lowercase());
     let plain_login_key = format!("{listener_prefix}plain.sasl.jaas.config");
 
-    let has_listener_tls_settings = new.iter().any(|(key, _)| key.starts_with(&format!("{listener_prefix}ssl.")));
     // TLS: the broker's certificate for the controllers' listener, and the authority that it must trust there.
-    if protocol.ends_with("SSL") && !old.reaches_controllers() && !has_listener_tls_settings {
+    let has_listener_tls_settings = new.iter().any(|(key, _)| key.starts_with(&format!("{listener_prefix}ssl.")));
+    if uses_tls && !old.reaches_controllers() && !has_listener_tls_settings {
         // Until now the broker reached the controllers at the brokers' own listener, with the same certificate.
         for (setting, value) in old.inter_broker_tls_settings() {
             new.set(&format!("{listener_prefix}{setting}"), value);
         }
     }
     let authority_key = format!("listener.name.{}.ssl.truststore.certificates", controller_listener.to_lowercase());
-    if protocol.ends_with("SSL")
-        && let Some(certificates) = controller.get(&authority_key)
-    {
+    if uses_tls && let Some(certificates) = controller.get(&authority_key) {
         add_authority(&mut new, name, certificates)?;
     }
 
@@ -44,10 +46,11 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         // The operator has configured how brokers talk to the controllers; the credentials may still be missing.
         let has_login =
             new.iter().any(|(key, _)| key.starts_with(&listener_prefix) && key.ends_with("sasl.jaas.config"));
-        if has_login || !protocol.starts_with("SASL_") {
+        if has_login || !uses_sasl {
             return Ok(new);
         }
     } else {
+        // `as_broker` has only proposed a protocol for the listener. Replace it with the one that the controllers use.
         let entry_prefix = format!("{name}:");
         let map = new.get(PROTOCOL_MAP).unwrap_or_default();
         let map: Vec<&str> = map.split(',').filter(|entry| !entry.trim().starts_with(&entry_prefix)).collect();
@@ -57,10 +60,10 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
     }
 
     // SASL: the broker's credentials for the controllers' listener.
-    if protocol.starts_with("SASL_") && controller.get("sasl.mechanism.controller.protocol") == Some("GSSAPI") {
+    if uses_sasl && controller.get("sasl.mechanism.controller.protocol") == Some("GSSAPI") {
         new.remove(&plain_login_key);
         add_kerberos_login(&mut new, old, &listener_prefix, get("sasl.kerberos.service.name")?)?;
-    } else if protocol.starts_with("SASL_") {
+    } else if uses_sasl {
         let users_key = format!("listener.name.{}.plain.sasl.jaas.config", controller_listener.to_lowercase());
         // A user who is not a super user may lack ClusterAction, and a broker does not start without it.
         let has_authorizer = controller.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
@@ -99,22 +102,25 @@ fn add_authority(new: &mut Properties, listener: &str, certificates: &str) -> Re
     Ok(())
 }
 
-/// Lets a broker authenticate to the controllers with the keytab that it has. `listener` is the prefix of the settings for
-/// their listener.
+/// Lets a broker authenticate to the controllers with the keytab that it has. `listener_prefix` is the prefix of the
+/// settings for their listener.
 ///
 /// # Errors
 /// The broker has no Kerberos login configured.
 fn add_kerberos_login(
     new: &mut Properties,
     old: &BrokerConfig,
-    listener: &str,
+    listener_prefix: &str,
     service: &str,
 ) -> Result<(), ConfigError> {
     const MODULE: &str = "gssapi.sasl.jaas.config";
-    let key = format!("{listener}{MODULE}");
+    let key = format!("{listener_prefix}{MODULE}");
+
     // Prefer the login module of the controllers' listener, then that of the inter-broker listener, then any other.
-    let of_any_listener = || new.iter().find(|(key, _)| key.ends_with(MODULE));
-    let module = new.get(&key).or_else(|| Some(old.inter_broker_settings(MODULE).pop().or_else(of_any_listener)?.1));
+    let of_inter_broker_listener = old.inter_broker_settings(MODULE).pop().map(|(_, module)| module);
+    let of_any_listener = new.iter().find(|(key, _)| key.ends_with(MODULE)).map(|(_, module)| module);
+    let module = new.get(&key).or(of_inter_broker_listener).or(of_any_listener);
+
     let has_kerberos = |listener: &String| {
         let name = listener.split(':').next().unwrap_or_default();
         let mechanisms = new.get_for_listener(name, "sasl.enabled.mechanisms").unwrap_or("GSSAPI");
@@ -131,8 +137,9 @@ fn add_kerberos_login(
             )));
         }
     }
+
     new.set("sasl.mechanism.controller.protocol", "GSSAPI");
-    new.set(&format!("{listener}sasl.kerberos.service.name"), service);
+    new.set(&format!("{listener_prefix}sasl.kerberos.service.name"), service);
     Ok(())
 }
 
@@ -143,18 +150,22 @@ fn add_kerberos_login(
 /// Why `config` can't be used.
 fn build_broker_jaas_config(config: &str, may_be_a_broker: impl Fn(&str) -> bool) -> Result<String, ConfigError> {
     let module = jaas::parse(config)?;
-    let own = module.options.get("username");
+    let controllers_user = module.options.get("username");
     let users = || {
         module
             .options
             .iter()
             .filter_map(|(option, password)| Some((option.strip_prefix(jaas::USER_OPTION_PREFIX)?, password)))
     };
-    let is_own = |name: &str| own.is_some_and(|own| own == name);
-    let user = users().find(|(name, _)| !is_own(name) && may_be_a_broker(name));
-    let user = user.or_else(|| users().find(|(name, _)| is_own(name))).or_else(|| users().next());
+
+    let is_controllers_user = |name: &str| controllers_user.is_some_and(|user| user == name);
+    let user = users()
+        .find(|(name, _)| !is_controllers_user(name) && may_be_a_broker(name))
+        .or_else(|| users().find(|(name, _)| is_controllers_user(name)))
+        .or_else(|| users().next());
     let (name, password) =
         user.ok_or_else(|| ConfigError::new("it has no user_NAME, so no client could authenticate"))?;
+
     let module = jaas::PLAIN_MODULE;
     let name = jaas::escape(name);
     let password = jaas::escape(password);

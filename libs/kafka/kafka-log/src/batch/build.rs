@@ -87,16 +87,17 @@ impl BatchBuilder {
         let value_len = i32::try_from(value.len()).map_err(|_| BatchFull::Bytes(value.len()))?;
         let key_bytes = match key {
             Some(key) => varint_len(key.len() as i32) + key.len(),
+            // A missing key is the length -1, which takes one byte.
             None => 1,
         };
         // Attributes and timestamp delta take a byte each, and so does the number of headers.
-        let body = 2 + varint_len(self.records) + key_bytes + varint_len(value_len) + value.len() + 1;
-        let total = self.bytes.len() + varint_len(body as i32) + body;
-        if total > BATCH_BYTES_MAX {
-            return Err(BatchFull::Bytes(total));
+        let body_len = 2 + varint_len(self.records) + key_bytes + varint_len(value_len) + value.len() + 1;
+        let total_len = self.bytes.len() + varint_len(body_len as i32) + body_len;
+        if total_len > BATCH_BYTES_MAX {
+            return Err(BatchFull::Bytes(total_len));
         }
 
-        put_varint(&mut self.bytes, body as i32);
+        put_varint(&mut self.bytes, body_len as i32);
         // The record's attributes and timestamp delta, followed by its offset delta.
         self.bytes.extend([0, 0]);
         put_varint(&mut self.bytes, self.records);
@@ -147,6 +148,7 @@ impl BatchBuilder {
         // The batch has no producer, so the producer's id and epoch and the sequence are -1.
         put(position::PRODUCER_ID, &[0xff; 14]);
         put(position::RECORD_COUNT, &self.records.to_be_bytes());
+
         let crc = crc32c::crc32c(self.bytes.get(CRC_START..).unwrap_or_default());
         if let Some(target) = self.bytes.get_mut(position::CRC..CRC_START) {
             target.copy_from_slice(&crc.to_be_bytes());

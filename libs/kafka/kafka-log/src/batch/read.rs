@@ -144,6 +144,7 @@ impl<'a> RecordBatch<'a> {
                 reason: FlawReason::Crc { stored: header.crc, computed },
             });
         }
+
         let batch = Self { header, bytes };
         let mut records = batch.records();
         for record in &mut records {
@@ -221,11 +222,14 @@ impl<'a> BatchRecords<'a> {
         }
         // Offsets are counted from the base without gaps, whatever the delta contains; Kafka ignores it too.
         body.varint().map_err(|_| "its offset delta is cut off")?;
+
         let key = take_bytes(body).ok_or("its key is cut off")?;
         let value = take_bytes(body).ok_or("its value is cut off")?;
+        // All that may follow is the number of headers, which must be 0.
         if body.remaining() != 1 || body.i8() != Ok(0) {
             return Err("it has headers, or bytes follow its value");
         }
+
         match (self.header.control, key) {
             (true, Some(key)) => check_control_key(key)?,
             (true, None) => return Err("a control record has no key"),
@@ -252,7 +256,8 @@ fn check_control_key(key: &[u8]) -> Result<(), &'static str> {
     }
 }
 
-/// Bytes after a zig-zag length; the inner `None` means a negative length, the outer `None` that the bytes are cut off.
+/// Reads a varint length and that many bytes. Returns `Some(None)` for a negative length, which stands for null, and
+/// `None` if the bytes are cut off.
 fn take_bytes<'a>(input: &mut SliceReader<'a>) -> Option<Option<&'a [u8]>> {
     match usize::try_from(input.varint().ok()?) {
         Ok(length) => Some(Some(input.take(length).ok()?)),

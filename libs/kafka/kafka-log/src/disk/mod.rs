@@ -101,7 +101,7 @@ impl FileSystem {
 
     #[cfg(any(test, feature = "testkit"))]
     #[expect(clippy::disallowed_methods, reason = "a disk blocks the thread that syncs")]
-    fn spend_time(&self) {
+    fn simulate_sync_delay(&self) {
         std::thread::sleep(self.sync_takes);
     }
 
@@ -178,7 +178,7 @@ impl FileSystem {
 
     /// Releases the room that a file takes.
     #[cfg(any(test, feature = "testkit"))]
-    fn give_room(&self, path: &Path) {
+    fn release_room(&self, path: &Path) {
         if let Some(room) = &self.room
             && let Ok(metadata) = fs::metadata(path)
         {
@@ -187,11 +187,11 @@ impl FileSystem {
     }
 
     #[cfg(not(any(test, feature = "testkit")))]
-    fn give_room(&self, _path: &Path) {}
+    fn release_room(&self, _path: &Path) {}
 
     /// Removes a file, if it exists. Durable after [`Self::sync_dir`].
     pub fn remove(&self, path: &Path) -> DiskResult<()> {
-        self.give_room(path);
+        self.release_room(path);
         match fs::remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other.context("remove", path),
@@ -220,7 +220,7 @@ impl FileSystem {
     pub fn sync_dir(&self, path: &Path) -> DiskResult<()> {
         File::open(path).and_then(|dir| dir.sync_all()).context("sync the directory", path)?;
         #[cfg(any(test, feature = "testkit"))]
-        self.spend_time();
+        self.simulate_sync_delay();
         #[cfg(any(test, feature = "testkit"))]
         self.note(|| DiskOperation::SyncDir(path.to_owned()));
         Ok(())
@@ -256,10 +256,10 @@ impl DiskFile {
 
     /// Writes all of `bytes` at `position`. After an error, some of them may have been written.
     pub fn write_at(&self, bytes: &[u8], position: u64) -> DiskResult<()> {
-        let fitting = self.disk.take_room(bytes.len());
-        let (fits, rest) = bytes.split_at_checked(fitting).unwrap_or((bytes, &[]));
-        let written = self.file.write_all_at(fits, position);
-        let written = if rest.is_empty() { written } else { Err(io::ErrorKind::StorageFull.into()) };
+        let fitting_len = self.disk.take_room(bytes.len());
+        let (fitting, excess) = bytes.split_at_checked(fitting_len).unwrap_or((bytes, &[]));
+        let written = self.file.write_all_at(fitting, position);
+        let written = if excess.is_empty() { written } else { Err(io::ErrorKind::StorageFull.into()) };
         written.context("write to", &self.path)?;
         #[cfg(any(test, feature = "testkit"))]
         self.disk.note(|| DiskOperation::Write(self.path.clone(), position, bytes.to_vec()));
@@ -276,7 +276,7 @@ impl DiskFile {
     pub fn sync(&self) -> DiskResult<()> {
         self.file.sync_data().context("sync", &self.path)?;
         #[cfg(any(test, feature = "testkit"))]
-        self.disk.spend_time();
+        self.disk.simulate_sync_delay();
         #[cfg(any(test, feature = "testkit"))]
         self.disk.note(|| DiskOperation::Sync(self.path.clone()));
         Ok(())

@@ -14,22 +14,22 @@ const WHOLE_CLUSTER_BYTES_MAX: usize = 256 << 20;
 /// A dedicated connection to a broker, for requests that any client could send.
 pub struct BrokerConnection {
     pub(super) link: BrokerLink,
-    pub(super) own: NodeId,
+    pub(super) own_id: NodeId,
 }
 
 impl BrokerConnection {
-    /// Connects with the TLS and SASL that the listener requires. `own` is this controller's node id, which identifies
-    /// it in the broker's logs.
+    /// Connects with the TLS and SASL that the listener requires. `own_id` is this controller's node id, which
+    /// identifies it in the broker's logs.
     ///
     /// # Errors
     /// The connection failed: the reason.
     pub async fn open(
         endpoint: &ListenerEndpoint,
         security: &ChannelSecurity,
-        own: NodeId,
+        own_id: NodeId,
     ) -> Result<Self, ChannelError> {
-        let link = security.for_endpoint(endpoint)?.connect(own).await?;
-        Ok(Self { link, own })
+        let link = security.for_endpoint(endpoint)?.connect(own_id).await?;
+        Ok(Self { link, own_id })
     }
 
     /// Accepts responses of up to 256 MiB instead of 16 MiB. Decoding needs up to twenty times as much memory, so don't
@@ -49,7 +49,7 @@ impl BrokerConnection {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        self.link.ask(request, version, self.own).await
+        self.link.ask(request, version, self.own_id).await
     }
 
     /// Sends the same request `count` times, without waiting for each response. After an error the connection can't be
@@ -67,7 +67,7 @@ impl BrokerConnection {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        self.link.ask_pipelined(request, count, version, self.own).await
+        self.link.ask_pipelined(request, count, version, self.own_id).await
     }
 }
 
@@ -78,7 +78,7 @@ impl BrokerConnection {
 pub async fn ask_broker<R>(
     endpoint: &ListenerEndpoint,
     security: &ChannelSecurity,
-    own: NodeId,
+    own_id: NodeId,
     request: &R,
     version: i16,
 ) -> Result<R::Response, ChannelError>
@@ -86,5 +86,5 @@ where
     R: Request,
     R::Response: Decodable + HeaderVersion,
 {
-    BrokerConnection::open(endpoint, security, own).await?.ask(request, version).await
+    BrokerConnection::open(endpoint, security, own_id).await?.ask(request, version).await
 }

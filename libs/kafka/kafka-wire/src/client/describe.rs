@@ -33,7 +33,7 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requests all settings of broker `id`, because we can't know in advance which listeners have settings of their own.
 /// Synonyms are included, because they show the static values that dynamic ones override.
-fn request(id: NodeId) -> DescribeConfigsRequest {
+fn build_request(id: NodeId) -> DescribeConfigsRequest {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
         .with_resource_name(text(&id.to_string()))
@@ -55,8 +55,8 @@ fn parse_settings(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, S
     }
 
     let configs = results.iter().flat_map(|result| &result.configs);
-    let mut settings =
-        BrokerSettings::of(configs.clone().filter_map(|config| Some((&config.name[..], config.value.as_deref()?))));
+    let revealed = configs.clone().filter_map(|config| Some((&config.name[..], config.value.as_deref()?)));
+    let mut settings = BrokerSettings::of(revealed);
     if settings == BrokerSettings::default() {
         return Err(SettingsDenied::new("the controllers may not read any of the settings"));
     }
@@ -66,16 +66,19 @@ fn parse_settings(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, S
         synonyms.chain([(&config.name, &config.value, config.config_source)])
     });
     let explicit =
-        reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin(source)?)));
-    let in_file =
-        |key: &str| explicit.clone().find(|(name, _, origin)| *name == key && *origin == SettingOrigin::Static)?.1;
+        reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin_of(source)?)));
+    let in_file = |key: &str| {
+        let (_, value, _) =
+            explicit.clone().find(|(name, _, origin)| *name == key && *origin == SettingOrigin::Static)?;
+        value
+    };
     settings.static_address_limits = AddressLimits::read("", in_file);
     settings.cluster = ClusterSettings::of_broker(explicit);
     Ok(settings)
 }
 
 /// The origin with this number in `DescribeConfigsResponse.ConfigSource`; `None` for Kafka's defaults.
-fn origin(source: i8) -> Option<SettingOrigin> {
+fn origin_of(source: i8) -> Option<SettingOrigin> {
     match source {
         2 => Some(SettingOrigin::BrokerOverride),
         3 => Some(SettingOrigin::ClusterDefault),
@@ -88,11 +91,11 @@ fn origin(source: i8) -> Option<SettingOrigin> {
 /// [`describe_broker`].
 pub async fn read_settings(
     link: &mut BrokerLink,
-    own: NodeId,
+    own_id: NodeId,
     id: NodeId,
 ) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
-    let release = Some(link.read_release(own).await?);
-    let described = parse_settings(&link.ask(&request(id), VERSION, own).await?.results);
+    let release = Some(link.read_release(own_id).await?);
+    let described = parse_settings(&link.ask(&build_request(id), VERSION, own_id).await?.results);
     Ok(described.map(|mut settings| {
         settings.release = release;
         settings
@@ -102,17 +105,18 @@ pub async fn read_settings(
 /// The effective value of one setting; `None` if the broker does not return it.
 pub(super) async fn read_setting(
     link: &mut BrokerLink,
-    own: NodeId,
+    own_id: NodeId,
     id: NodeId,
     name: &str,
 ) -> Result<Option<String>, ChannelError> {
-    let mut request = request(id);
+    let mut request = build_request(id);
     for resource in &mut request.resources {
         resource.configuration_keys = Some(vec![text(name)]);
     }
-    let answer = link.ask(&request, VERSION, own).await?;
+    let answer = link.ask(&request, VERSION, own_id).await?;
     let mut configs = answer.results.iter().flat_map(|result| &result.configs);
-    Ok(configs.find(|config| config.name.as_str() == name).and_then(|config| Some(config.value.as_ref()?.to_string())))
+    let config = configs.find(|config| config.name.as_str() == name);
+    Ok(config.and_then(|config| Some(config.value.as_ref()?.to_string())))
 }
 
 /// Verifies that the broker at `endpoint` is broker `id`. It logs in and asks for a setting of that broker, which any
@@ -189,12 +193,13 @@ pub async fn read_start_settings(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<BTreeMap<String, Option<String>>, ChannelError> {
-    let results = limit_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
+    let results = limit_time(ask_broker(endpoint, security, NodeId::NONE, &build_request(id), VERSION)).await?.results;
     // Only checks that the broker has not denied the request.
     parse_settings(&results)?;
+
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);
-    let from_file = synonyms.filter(|synonym| origin(synonym.source) == Some(SettingOrigin::Static));
+    let from_file = synonyms.filter(|synonym| origin_of(synonym.source) == Some(SettingOrigin::Static));
     Ok(from_file.map(|synonym| (synonym.name.to_string(), synonym.value.map(|value| value.to_string()))).collect())
 }
 
@@ -223,12 +228,12 @@ impl BrokerConnection {
     /// # Errors
     /// As [`Self::ask`].
     pub async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, ChannelError> {
-        read_setting(&mut self.link, self.own, id, name).await
+        read_setting(&mut self.link, self.own_id, id, name).await
     }
 
     /// The settings of broker `id`, or the reason why it does not show them.
     async fn read_settings(&mut self, id: NodeId) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
-        read_settings(&mut self.link, self.own, id).await
+        read_settings(&mut self.link, self.own_id, id).await
     }
 }
 

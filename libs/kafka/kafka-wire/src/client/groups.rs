@@ -43,6 +43,7 @@ pub async fn list_groups(broker: &mut BrokerConnection) -> Result<Result<Vec<Lis
     if listed.error_code != 0 {
         return Ok(Err(listed.error_code));
     }
+
     let mut groups = Vec::new();
     for group in listed.groups {
         groups.push(ListedGroup { name: group.group_id.to_string(), has_members: *group.group_state != *"Empty" });
@@ -70,10 +71,8 @@ pub async fn describe_groups(
             // Java prints an address as `NAME/ADDRESS`, and the name is usually empty.
             let hosts =
                 group.members.iter().filter_map(|member| member.client_host.rsplit('/').next().map(str::to_owned));
-            described.push((
-                group.group_id.to_string(),
-                GroupMembers { count: group.members.len(), hosts: hosts.collect() },
-            ));
+            let members = GroupMembers { count: group.members.len(), hosts: hosts.collect() };
+            described.push((group.group_id.to_string(), members));
         }
     }
     Ok(described)

@@ -64,12 +64,12 @@ impl BrokerLink {
     ///
     /// # Errors
     /// No response arrived in time, or it can't be read. The connection can't be used any more.
-    pub async fn ask<R>(&mut self, request: &R, version: i16, own: NodeId) -> Result<R::Response, ChannelError>
+    pub async fn ask<R>(&mut self, request: &R, version: i16, own_id: NodeId) -> Result<R::Response, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let mut answers = self.ask_pipelined(request, 1, version, own).await?;
+        let mut answers = self.ask_pipelined(request, 1, version, own_id).await?;
         answers.pop().ok_or_else(|| ChannelError::Transient("it sent no response".to_owned()))
     }
 
@@ -82,7 +82,7 @@ impl BrokerLink {
         request: &R,
         count: usize,
         version: i16,
-        own: NodeId,
+        own_id: NodeId,
     ) -> Result<Vec<R::Response>, ChannelError>
     where
         R: Request,
@@ -90,35 +90,35 @@ impl BrokerLink {
     {
         let time_limit = self.response_timeout;
         let exchange = async {
-            let previous_id = self.correlation_id;
+            let mut expected_id = self.correlation_id;
             for _ in 0..count {
                 self.correlation_id = self.correlation_id.wrapping_add(1);
-                let frame = frame(request, version, self.correlation_id, own)?;
+                let frame = encode_request(request, version, self.correlation_id, own_id)?;
                 let written = self.stream.write_all(&frame).await;
                 self.detect_tls_alert(written).await?;
             }
             // TLS may buffer what was written.
             let written = self.stream.flush().await;
             self.detect_tls_alert(written).await?;
+
             let mut answers = Vec::new();
             for _ in 0..count {
-                let correlation_id =
-                    previous_id.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
-                answers.push(parse_response::<R>(self.read::<R>().await?, version, correlation_id)?);
+                expected_id = expected_id.wrapping_add(1);
+                answers.push(parse_response::<R>(self.read::<R>().await?, version, expected_id)?);
             }
             Ok(answers)
         };
         limit_time::<R, _>(time_limit, exchange).await
     }
 
-    /// Like [`Self::ask`], for a request whose body is already encoded. `turn` is the permit to send a large request.
+    /// Like [`Self::ask`], for a request whose body is already encoded. `permit` allows a large request to be sent.
     /// It is released as soon as the request is written, or earlier if writing takes too long.
     pub async fn ask_encoded<R>(
         &mut self,
         body: &[Bytes],
-        turn: Option<SemaphorePermit<'_>>,
+        permit: Option<SemaphorePermit<'_>>,
         version: i16,
-        own: NodeId,
+        own_id: NodeId,
     ) -> Result<R::Response, ChannelError>
     where
         R: Request,
@@ -127,9 +127,10 @@ impl BrokerLink {
         let time_limit = self.response_timeout;
         let exchange = async {
             self.correlation_id = self.correlation_id.wrapping_add(1);
-            let header = header::<R>(version, self.correlation_id, own)?;
+            let header = encode_header::<R>(version, self.correlation_id, own_id)?;
             let length = header.len() + body.iter().map(Bytes::len).sum::<usize>();
             let length = u32::try_from(length).map_err(|error| error.to_string())?;
+
             let written = {
                 let writing = async {
                     self.stream.write_all(&length.to_be_bytes()).await?;
@@ -141,18 +142,21 @@ impl BrokerLink {
                 };
                 tokio::pin!(writing);
                 let result_in_time = timeout(PERMIT_HOLD_MAX, &mut writing).await;
-                drop(turn);
+                drop(permit);
                 match result_in_time {
                     Ok(written) => written,
                     Err(_) => writing.await,
                 }
             };
             self.detect_tls_alert(written).await?;
+
             parse_response::<R>(self.read::<R>().await?, version, self.correlation_id)
         };
         limit_time::<R, _>(time_limit, exchange).await
     }
 
+    /// Passes on the result of a write, but replaces its error with the broker's TLS alert if there is one.
+    ///
     /// A broker that refuses our certificate sends an alert and closes the connection. A write in progress then fails
     /// with an error that does not say why, but the alert can still be read.
     async fn detect_tls_alert(&mut self, written: io::Result<()>) -> Result<(), ChannelError> {
@@ -169,9 +173,11 @@ impl BrokerLink {
         if length as usize > self.limit_for::<R>() {
             return Err("its response is larger than any valid one".to_owned().into());
         }
+
         // The buffer grows with what arrives, not with what is announced.
         let mut bytes = Vec::new();
-        if (&mut self.stream).take(length.into()).read_to_end(&mut bytes).await? < length as usize {
+        let received = (&mut self.stream).take(length.into()).read_to_end(&mut bytes).await?;
+        if received < length as usize {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         Ok(bytes.into())
@@ -210,20 +216,25 @@ async fn limit_time<R: Request, T>(
 }
 
 /// The header of a request. The client id is the controller's node id, as in Kafka.
-fn header<R: Request>(version: i16, correlation_id: i32, own: NodeId) -> Result<BytesMut, ChannelError> {
+fn encode_header<R: Request>(version: i16, correlation_id: i32, own_id: NodeId) -> Result<BytesMut, ChannelError> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_correlation_id(correlation_id)
-        .with_client_id(Some(text(&own.to_string())));
+        .with_client_id(Some(text(&own_id.to_string())));
     let mut bytes = BytesMut::new();
     header.encode(&mut bytes, R::header_version(version)).map_err(ChannelError::transient)?;
     Ok(bytes)
 }
 
 /// Encodes a request as a frame: length, header and body.
-fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId) -> Result<Bytes, ChannelError> {
-    let header = header::<R>(version, correlation_id, own)?;
+fn encode_request<R: Request>(
+    request: &R,
+    version: i16,
+    correlation_id: i32,
+    own_id: NodeId,
+) -> Result<Bytes, ChannelError> {
+    let header = encode_header::<R>(version, correlation_id, own_id)?;
     encode_frame(|frame| {
         frame.extend_from_slice(&header);
         request.encode(frame, version).map_err(crate::error::ConnectionError::new)
@@ -288,7 +299,7 @@ mod tests {
             let length = u32::try_from(SMALL_RESPONSE_BYTES_MAX + 1).unwrap().to_be_bytes();
             BrokerLink::new(Box::new(tokio::io::join(io::Cursor::new(length), tokio::io::sink())))
         };
-        let is_too_large = |trouble: ChannelError| trouble.to_string().contains("larger than any valid one");
+        let is_too_large = |error: ChannelError| error.to_string().contains("larger than any valid one");
         let settings = DescribeConfigsRequest::default();
         assert!(is_too_large(announcing().ask(&settings, 1, NodeId(1)).await.unwrap_err()));
         let topics = MetadataRequest::default();

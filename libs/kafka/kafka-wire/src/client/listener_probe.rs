@@ -48,11 +48,14 @@ impl ListenerAnswer {
         if !before.is_comparable() {
             return None;
         }
+
+        // A refusal is a regression if the listener answered before, or if it no longer even shows its certificate.
         if let Some(refusal) = &self.refusal
-            && (before.refusal.is_none() || !self.is_comparable())
+            && (before.refusal.is_none() || self.certificate.is_none())
         {
             return Some(format!("does not answer as before the restart: {refusal}"));
         }
+
         let gone: Vec<_> = before.mechanisms.difference(&self.mechanisms).map(String::as_str).collect();
         if gone.is_empty() {
             return None;
@@ -75,15 +78,15 @@ pub async fn try_listener(
 ) -> ListenerAnswer {
     let mut answer = ListenerAnswer::default();
     let late = |_| Err(ChannelError::Transient(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
-    let tried = timeout(ANSWERED_WITHIN, answer.fill(network, endpoint, mechanism)).await.unwrap_or_else(late);
-    answer.refusal = tried.err().map(|trouble| trouble.to_string());
+    let tried = timeout(ANSWERED_WITHIN, answer.run_probe(network, endpoint, mechanism)).await.unwrap_or_else(late);
+    answer.refusal = tried.err().map(|error| error.to_string());
     answer
 }
 
 impl ListenerAnswer {
     /// Runs the probe, and records the certificate and the mechanisms as it goes, so they are kept if a later step
     /// fails.
-    async fn fill(
+    async fn run_probe(
         &mut self,
         network: &dyn NetworkTransport,
         endpoint: &ListenerEndpoint,
@@ -95,10 +98,12 @@ impl ListenerAnswer {
         let tcp = network.connect(&endpoint.host, endpoint.port).await?;
         let stream = if protocol.tls { self.secure_with_tls(tcp, &endpoint.host).await? } else { tcp };
         let mut link = BrokerLink::new(stream);
+
         let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE).await?;
         if let Some(error) = KafkaError::of_code(versions.error_code) {
             return Err(ChannelError::Transient(format!("it responds to ApiVersions with {error}")));
         }
+
         if protocol.sasl {
             let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism.unwrap_or(NO_MECHANISM)));
             let offered = link.ask(&request, 1, NodeId::NONE).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_config::BrokerRelease;
+use kafka_config::{BrokerRelease, SecurityProtocol};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 use metadata_core::brokers::BrokerListener;
 use metadata_core::id::NodeId;
@@ -55,11 +55,11 @@ pub fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, C
 
 impl BrokerLink {
     /// The release of the broker at the other end. The broker is asked only once per connection.
-    pub async fn read_release(&mut self, own: NodeId) -> Result<BrokerRelease, ChannelError> {
+    pub async fn read_release(&mut self, own_id: NodeId) -> Result<BrokerRelease, ChannelError> {
         if let Some(release) = self.release {
             return Ok(release);
         }
-        let answer = self.ask(&ApiVersionsRequest::default(), API_VERSIONS_VERSION, own).await?;
+        let answer = self.ask(&ApiVersionsRequest::default(), API_VERSIONS_VERSION, own_id).await?;
         Ok(*self.release.insert(conclude_release(&answer)?))
     }
 }
@@ -68,9 +68,12 @@ impl BrokerLink {
 /// answer, for example because the listener uses TLS. No other request is sent.
 pub async fn ask_for_release(address: &BrokerListener) -> Option<BrokerRelease> {
     let port = u16::try_from(address.port).ok()?;
-    let endpoint = ListenerEndpoint { host: address.host.clone()?, port, security_protocol: 0 };
+    let security_protocol = SecurityProtocol::PLAINTEXT.number();
+    let endpoint = ListenerEndpoint { host: address.host.clone()?, port, security_protocol };
     let security = ChannelSecurity::default();
     let request = ApiVersionsRequest::default();
-    let asked = ask_broker(&endpoint, &security, NodeId::NONE, &request, API_VERSIONS_VERSION);
-    conclude_release(&timeout(ASKED_WITHIN, asked).await.ok()?.ok()?).ok()
+
+    let asking = ask_broker(&endpoint, &security, NodeId::NONE, &request, API_VERSIONS_VERSION);
+    let Ok(Ok(answer)) = timeout(ASKED_WITHIN, asking).await else { return None };
+    conclude_release(&answer).ok()
 }

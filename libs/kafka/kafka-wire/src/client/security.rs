@@ -55,7 +55,7 @@ pub struct ChannelSecurity {
     tls: Option<BrokerTls>,
     /// Like `tls`, but without a client certificate.
     #[cfg(feature = "tls")]
-    unnamed_tls: Option<BrokerTls>,
+    anonymous_tls: Option<BrokerTls>,
     sasl: Option<SaslLogin>,
     /// Whether `sasl` may only be used over TLS.
     logs_in_only_over_tls: bool,
@@ -84,7 +84,7 @@ impl ChannelSecurity {
         #[cfg(feature = "tls")]
         return Ok(Self {
             tls: Some(BrokerTls::read(files)?),
-            unnamed_tls: Some(BrokerTls::read(&BrokerFiles { identity: None, ..files.clone() })?),
+            anonymous_tls: Some(BrokerTls::read(&BrokerFiles { identity: None, ..files.clone() })?),
             ..self
         });
         #[cfg(not(feature = "tls"))]
@@ -131,18 +131,21 @@ impl ChannelSecurity {
         endpoint: &'a ListenerEndpoint,
     ) -> std::result::Result<ConnectionSecurity<'a>, ChannelError> {
         let (encrypted, protocol) = self.choose_encryption(endpoint, true)?;
-        match (protocol.sasl, &self.sasl) {
-            (true, None) => Err(ChannelError::transient(describe_mismatch(protocol, "no user is configured"))),
-            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => {
-                Err(ChannelError::transient(describe_mismatch(
-                    protocol,
-                    "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
-                 unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
-                )))
-            }
-            (true, Some(login)) => Ok(ConnectionSecurity { sasl: Some(login), ..encrypted }),
-            (false, _) => Ok(ConnectionSecurity { sasl: None, ..encrypted }),
+        if !protocol.sasl {
+            return Ok(encrypted);
         }
+
+        let Some(login) = &self.sasl else {
+            return Err(ChannelError::transient(describe_mismatch(protocol, "no user is configured")));
+        };
+        if self.logs_in_only_over_tls && !protocol.tls {
+            return Err(ChannelError::transient(describe_mismatch(
+                protocol,
+                "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
+                 unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
+            )));
+        }
+        Ok(ConnectionSecurity { sasl: Some(login), ..encrypted })
     }
 
     /// Connects to `endpoint` on behalf of another client, which then authenticates itself or stays anonymous. The
@@ -177,8 +180,9 @@ impl ChannelSecurity {
         let protocol = SecurityProtocol::of_number(number).ok_or_else(|| {
             ChannelError::transient(format!("its listener has the unknown security protocol {number}"))
         })?;
+
         #[cfg(feature = "tls")]
-        let configured = if protocol.sasl || as_ourselves { &self.tls } else { &self.unnamed_tls };
+        let configured = if protocol.sasl || as_ourselves { &self.tls } else { &self.anonymous_tls };
         #[cfg(feature = "tls")]
         let tls = match (protocol.tls, configured) {
             (true, None) => {
@@ -197,6 +201,7 @@ impl ChannelSecurity {
                 &crate::not_compiled_in("TLS towards brokers").to_string(),
             )));
         }
+
         let security = ConnectionSecurity {
             network: self.network(),
             endpoint,
@@ -218,13 +223,13 @@ pub struct ConnectionSecurity<'a> {
 }
 
 impl ConnectionSecurity<'_> {
-    /// Opens a connection that is ready for requests of controller `own`.
-    pub async fn connect(&self, own: NodeId) -> std::result::Result<BrokerLink, ChannelError> {
+    /// Opens a connection that is ready for requests of controller `own_id`.
+    pub async fn connect(&self, own_id: NodeId) -> std::result::Result<BrokerLink, ChannelError> {
         let tcp = self.open_stream().await?;
         let securing = async {
             let mut link = BrokerLink::new(self.encrypt_stream(tcp).await?);
             if let Some(credentials) = self.sasl {
-                authenticate(&mut link, credentials, &self.endpoint.host, own).await?;
+                authenticate(&mut link, credentials, &self.endpoint.host, own_id).await?;
             }
             Ok(link)
         };
@@ -232,7 +237,7 @@ impl ConnectionSecurity<'_> {
             let limit = SECURED_WITHIN.as_secs();
             Err(ChannelError::Transient(format!("TLS and SASL did not finish within {limit} s")))
         });
-        secured.map_err(|trouble| trouble.with_context(&self.describe_connect_failure()))
+        secured.map_err(|error| error.with_context(&self.describe_connect_failure()))
     }
 
     fn describe_connect_failure(&self) -> String {
@@ -253,7 +258,7 @@ impl ConnectionSecurity<'_> {
 
     async fn open_encrypted(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
         let tcp = self.open_stream().await?;
-        self.encrypt_stream(tcp).await.map_err(|trouble| trouble.with_context(&self.describe_connect_failure()))
+        self.encrypt_stream(tcp).await.map_err(|error| error.with_context(&self.describe_connect_failure()))
     }
 
     async fn encrypt_stream(

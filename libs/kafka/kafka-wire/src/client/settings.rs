@@ -165,8 +165,11 @@ impl BrokerSettings {
     /// they matter even without a login, because a builder can derive a principal from something else, such as the
     /// address.
     pub fn foreign_builder_at(&self, listener: &str) -> Option<&str> {
-        let do_names_matter = self.get(AUTHORIZER).is_some() || self.has_login_at(listener);
-        self.get_for_listener(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER && do_names_matter)
+        let principals_matter = self.get(AUTHORIZER).is_some() || self.has_login_at(listener);
+        if !principals_matter {
+            return None;
+        }
+        self.get_for_listener(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER)
     }
 
     /// The advertised address of this listener, if its clients may come through a load balancer or from another
@@ -183,9 +186,14 @@ impl BrokerSettings {
         if inter_broker.eq_ignore_ascii_case(listener) {
             return None;
         }
-        let is_translated = find(LISTENERS, listener)?.rsplit_once(':')?.1 != port
-            || find(ADVERTISED_LISTENERS, &inter_broker)?.rsplit_once(':')?.0 != host;
-        if is_translated { Some(address) } else { None }
+
+        let (_, bound_port) = find(LISTENERS, listener)?.rsplit_once(':')?;
+        if port != bound_port {
+            return Some(address);
+        }
+
+        let (inter_broker_host, _) = find(ADVERTISED_LISTENERS, &inter_broker)?.rsplit_once(':')?;
+        if host == inter_broker_host { None } else { Some(address) }
     }
 
     /// `zookeeper.set.acl`: whether the broker protects the znodes that it creates against other clients of ZooKeeper.

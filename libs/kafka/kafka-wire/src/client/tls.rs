@@ -38,10 +38,13 @@ impl BrokerTls {
         let watched = identity.chain([&files.authorities]).cloned().collect();
         let verify_host = files.verify_host;
         let files = files.clone();
-        Ok(Self { connector: Arc::new(ReloadingValue::new(watched, move || Self::connector(&files))?), verify_host })
+        Ok(Self {
+            connector: Arc::new(ReloadingValue::new(watched, move || Self::build_connector(&files))?),
+            verify_host,
+        })
     }
 
-    fn connector(files: &BrokerFiles) -> Result<TlsConnector> {
+    fn build_connector(files: &BrokerFiles) -> Result<TlsConnector> {
         let BrokerFiles { authorities, identity, verify_host } = files;
         let provider = pem_files::provider();
         let roots = pem_files::read_authorities(authorities)?;
@@ -49,8 +52,9 @@ impl BrokerTls {
             let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build();
             verifier.map_err(|error| unusable(authorities, error))?
         } else {
-            Arc::new(AnyHost { roots: Some(roots), provider: Arc::clone(&provider) })
+            Arc::new(AnyHostVerifier { roots: Some(roots), provider: Arc::clone(&provider) })
         };
+
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| unusable(authorities, error))?
@@ -103,7 +107,7 @@ pub(super) async fn inspect_server(
         .with_safe_default_protocol_versions()
         .map_err(|error| ChannelError::Transient(error.to_string()))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyHost { roots: None, provider }))
+        .with_custom_certificate_verifier(Arc::new(AnyHostVerifier { roots: None, provider }))
         .with_no_client_auth();
     let stream = complete_handshake(&TlsConnector::from(Arc::new(config)), tcp, host, false).await?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
@@ -113,13 +117,13 @@ pub(super) async fn inspect_server(
 
 /// Accepts certificates whatever host they name.
 #[derive(Debug)]
-struct AnyHost {
-    /// The authorities of which one must have signed the certificate; `None` only to look at a certificate.
+struct AnyHostVerifier {
+    /// The authorities of which one must have signed the certificate; `None` accepts any certificate.
     roots: Option<Arc<RootCertStore>>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for AnyHost {
+impl ServerCertVerifier for AnyHostVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

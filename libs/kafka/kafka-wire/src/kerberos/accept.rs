@@ -20,8 +20,8 @@ use crate::error::ChannelError;
 /// The option with which a client asks the server to prove its identity too (RFC 4120, 5.5.1).
 pub(super) const MUTUAL_REQUIRED: u32 = 0x2000_0000;
 
-/// The flag of a postdated ticket that the KDC has not validated yet (RFC 4120, 5.3).
-const INVALID: usize = 7;
+/// The position of the flag that marks a postdated ticket that the KDC has not validated yet (RFC 4120, 5.3).
+const INVALID_FLAG: usize = 7;
 
 /// The type of checksum that marks an authenticator as one for GSS-API (RFC 4121, 4.1.1).
 const FOR_GSS_API: i32 = 0x8003;
@@ -67,12 +67,12 @@ impl TicketAcceptor {
     }
 
     pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, KerberosError> {
-        self.user(&self.keys.principal)
+        self.map_to_user(&self.keys.principal)
     }
 
     /// Gets a ticket for this service, as a client would, and opens it. This blocks.
     pub(crate) fn try_own_ticket(&self) -> Result<(), ChannelError> {
-        self.check_decryptable(&kdc::ticket(&self.keys, self.keys.principal.clone())?.ticket)
+        self.check_decryptable(&kdc::request_ticket(&self.keys, self.keys.principal.clone())?.ticket)
     }
 
     pub(super) fn check_decryptable(&self, ticket: &[u8]) -> Result<(), ChannelError> {
@@ -80,7 +80,7 @@ impl TicketAcceptor {
         self.decrypt_ticket(&ticket).map(drop).map_err(ChannelError::refused)
     }
 
-    fn user(&self, principal: &client::Principal) -> Result<KafkaPrincipal, KerberosError> {
+    fn map_to_user(&self, principal: &client::Principal) -> Result<KafkaPrincipal, KerberosError> {
         self.rules.name_of(&principal.components, &principal.realm).map(KafkaPrincipal::user).ok_or_else(|| {
             KerberosError::new(format!(
                 "none of sasl.kerberos.principal.to.local.rules gives {:?} a name",
@@ -99,7 +99,7 @@ impl TicketAcceptor {
         let request = token.and_then(|token| decode_ap_req(token.ap_req_bytes()?).ok());
         let request = request.ok_or_else(|| KerberosError::new("the message has no Kerberos ticket"))?;
         let ticket = self.decrypt_ticket(&request.ticket)?;
-        let session_key = aes(&ticket.key)?;
+        let session_key = convert_aes_key(&ticket.key)?;
         let authenticator = decrypt_ap_req_authenticator(&request, &session_key, AP_REQ_AUTHENTICATOR_USAGE)
             .map_err(|_| KerberosError::new("the client does not have the ticket's session key"))?;
 
@@ -107,8 +107,8 @@ impl TicketAcceptor {
         let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
         let skew = seconds(self.keys.config.libdefaults.clockskew);
         check_ticket(&ticket, &authenticator, now, skew).map_err(KerberosError::new)?;
-        let client = principal(&ticket.cname, &ticket.crealm).map_err(KerberosError::new)?;
-        let user = self.user(&client)?;
+        let client = decode_principal(&ticket.cname, &ticket.crealm).map_err(KerberosError::new)?;
+        let user = self.map_to_user(&client)?;
 
         let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
         let mut replays = REPLAYS.lock();
@@ -128,7 +128,7 @@ impl TicketAcceptor {
         }
 
         let key = match &subkey {
-            Some(subkey) => aes(subkey)?,
+            Some(subkey) => convert_aes_key(subkey)?,
             None => session_key,
         };
         let context = SecurityContext { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
@@ -141,13 +141,15 @@ impl TicketAcceptor {
     /// tried, because tools for Active Directory often write a wrong version number.
     fn decrypt_ticket(&self, ticket: &Ticket) -> Result<EncTicketPart, KerberosError> {
         let own_principal = format_principal(&self.keys.principal);
-        let ticket_service = format_principal(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?);
+        let ticket_service =
+            format_principal(&decode_principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?);
         if !ticket_service.eq_ignore_ascii_case(&own_principal) {
             let ticket_service: String = ticket_service.chars().take(200).collect();
             return Err(KerberosError::new(format!(
                 "the ticket is for {ticket_service:?}, but this listener is {own_principal}"
             )));
         }
+
         let keytab = self.keys.read()?;
         let mut keys = keytab.entries().iter();
         keys.find_map(|entry| rskrb5::ticket::decrypt_ticket_enc_part(ticket, &entry.key).ok()).ok_or_else(|| {
@@ -175,7 +177,7 @@ fn check_ticket(
         Err("the authenticator was made for another protocol")
     } else if !around_now.contains(&authenticator.ctime.0.timestamp()) {
         Err("the client's clock differs from this machine's by more than clockskew")
-    } else if start > *around_now.end() || ticket.flags.0.get(INVALID).is_some_and(|flag| *flag) {
+    } else if start > *around_now.end() || ticket.flags.0.get(INVALID_FLAG).is_some_and(|flag| *flag) {
         Err("the ticket is not valid yet")
     } else if ticket.end_time.0.timestamp() < *around_now.start() {
         Err("the ticket has expired")
@@ -184,14 +186,14 @@ fn check_ticket(
     }
 }
 
-fn principal(name: &PrincipalName, realm: &Realm) -> Result<client::Principal, &'static str> {
-    let text = |text: &Realm| str::from_utf8(text.as_bytes()).map(str::to_owned).map_err(|_| "a name is not UTF-8");
-    let components = name.string.iter().map(text).collect::<Result<Vec<_>, _>>()?;
-    Ok(client::Principal::new(text(realm)?, NAME_TYPE, components))
+fn decode_principal(name: &PrincipalName, realm: &Realm) -> Result<client::Principal, &'static str> {
+    let decode = |part: &Realm| str::from_utf8(part.as_bytes()).map(str::to_owned).map_err(|_| "a name is not UTF-8");
+    let components = name.string.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+    Ok(client::Principal::new(decode(realm)?, NAME_TYPE, components))
 }
 
 /// Converts a session key, and refuses it unless it is an AES key.
-fn aes(key: &rasn_kerberos::EncryptionKey) -> Result<EncryptionKey, KerberosError> {
+fn convert_aes_key(key: &rasn_kerberos::EncryptionKey) -> Result<EncryptionKey, KerberosError> {
     match key.r#type {
         etype if AES.contains(&etype) => Ok(EncryptionKey { etype, value: key.value.to_vec() }),
         etype => {

@@ -37,6 +37,7 @@ impl fmt::Debug for LoginInitiator {
 impl LoginInitiator {
     pub(crate) fn new(login: &KeytabLogin, service: &str) -> Result<Self, KerberosError> {
         let keys = KeytabPrincipal::of(login)?;
+        // Fail now, and not at the first login, if `krb5.conf` names no KDC.
         kdc::addresses(&keys)?;
         Ok(Self { keys: Arc::new(keys), service: service.to_owned(), tickets: Mutex::default() })
     }
@@ -47,13 +48,13 @@ impl LoginInitiator {
 
     /// The first message for the service at `host`. Asks the KDC unless the last ticket is still good.
     pub(crate) async fn begin(&self, host: &str) -> Result<(Vec<u8>, PendingLogin), ChannelError> {
-        let known = self.tickets().get(host).filter(|ticket| is_good(ticket, SystemTime::now())).cloned();
+        let known = self.tickets().get(host).filter(|ticket| is_fresh(ticket, SystemTime::now())).cloned();
         let ticket = match known {
             Some(ticket) => ticket,
             None => {
                 let keys = Arc::clone(&self.keys);
                 let service = Principal::new(&keys.principal.realm, NAME_TYPE, [&self.service, &host.to_lowercase()]);
-                let asking = tokio::task::spawn_blocking(move || kdc::ticket(&keys, service));
+                let asking = tokio::task::spawn_blocking(move || kdc::request_ticket(&keys, service));
                 let ticket = asking.await.map_err(|error| error.to_string())??;
                 self.tickets().insert(host.to_owned(), ticket.clone());
                 ticket
@@ -68,8 +69,9 @@ impl LoginInitiator {
     }
 }
 
-/// A ticket is replaced after four fifths of its lifetime (`sasl.kerberos.ticket.renew.window.factor`).
-pub(super) fn is_good(ticket: &TgsRepSession, now: SystemTime) -> bool {
+/// Whether a ticket may still be used. It is replaced after four fifths of its lifetime
+/// (`sasl.kerberos.ticket.renew.window.factor`).
+pub(super) fn is_fresh(ticket: &TgsRepSession, now: SystemTime) -> bool {
     ticket.end_time.duration_since(ticket.start_time).is_ok_and(|lifetime| now < ticket.end_time - lifetime / 5)
 }
 

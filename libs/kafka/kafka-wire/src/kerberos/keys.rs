@@ -24,7 +24,7 @@ pub(super) struct KeytabPrincipal {
     keytab: PathBuf,
 }
 
-/// `NAME@REALM`.
+/// Formats a principal as `NAME@REALM`.
 pub(super) fn format_principal(principal: &Principal) -> String {
     format!("{}@{}", principal.name(), principal.realm)
 }
@@ -44,10 +44,13 @@ impl KeytabPrincipal {
         if default_realm.is_empty() {
             return Err(unusable(&"it has no default_realm, and files that it includes are not read"));
         }
+
         let (name, realm) = login.principal.split_once('@').unwrap_or((&login.principal, default_realm));
         let principal = Principal::new(realm, NAME_TYPE, name.split('/'));
         let keys = Self { principal, config, config_file: file, keytab: login.keytab.clone() };
-        keys.read().map(|_| keys)
+        // Fail now, and not at the first login, if the keytab has no key for this principal.
+        keys.read()?;
+        Ok(keys)
     }
 
     /// The principal's AES keys in the keytab, the newest first.
@@ -55,6 +58,7 @@ impl KeytabPrincipal {
         let file = self.keytab.display();
         let mut keytab = Keytab::load(&self.keytab)
             .map_err(|error| KerberosError::new(format!("the keytab {file} can't be read: {error}")))?;
+
         let Principal { realm, components, .. } = &self.principal;
         keytab.entries_mut().retain(|entry| {
             entry.principal.realm == *realm
@@ -62,6 +66,7 @@ impl KeytabPrincipal {
                 && AES.contains(&entry.key.etype)
         });
         keytab.entries_mut().sort_by_key(|entry| std::cmp::Reverse(entry.kvno));
+
         if keytab.entries().is_empty() {
             let principal = format_principal(&self.principal);
             return Err(KerberosError::new(format!(

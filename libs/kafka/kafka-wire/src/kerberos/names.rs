@@ -4,7 +4,7 @@
 use regex_lite::Regex;
 
 use super::KerberosError;
-use crate::java_regex::replaced;
+use crate::java_regex::replace_matches;
 
 /// The rules in order. The first one that applies is used.
 #[derive(Debug)]
@@ -28,6 +28,7 @@ enum NameRule {
 struct NameSubstitution {
     pattern: Regex,
     replacement: String,
+    /// Whether every match is replaced (the flag `g`), or only the first.
     all: bool,
 }
 
@@ -36,7 +37,7 @@ impl NameRules {
     pub(super) fn parse(text: &str, default_realm: &str) -> Result<Self, KerberosError> {
         let rules = text.split(',').map(str::trim).map(|text| match text {
             "DEFAULT" => Ok(NameRule::Default(default_realm.to_owned())),
-            _ => rule(text).map_err(|why| {
+            _ => parse_rewrite_rule(text).map_err(|why| {
                 KerberosError::new(format!("{text:?} in sasl.kerberos.principal.to.local.rules can't be used: {why}"))
             }),
         });
@@ -51,16 +52,17 @@ impl NameRules {
         if !matches!(components.len(), 1 | 2) || !parts.iter().all(|part| is_simple(part)) {
             return None;
         }
+
         for rule in &self.0 {
             match rule {
                 NameRule::Default(default) if default == realm => return components.first().cloned(),
                 NameRule::Rewrite { components: count, format, filter, edit, case } if *count == components.len() => {
-                    let mut name = formatted(format, &parts)?;
+                    let mut name = fill_in_format(format, &parts)?;
                     if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
                         continue;
                     }
                     if let Some(NameSubstitution { pattern, replacement, all }) = edit {
-                        name = replaced(&name, pattern, replacement, *all)?;
+                        name = replace_matches(&name, pattern, replacement, *all)?;
                     }
                     if !is_simple(&name) {
                         return None;
@@ -79,17 +81,20 @@ impl NameRules {
 }
 
 /// Fills in a rule's format, in which `$0` stands for the realm, and `$1` and `$2` for the components.
-fn formatted(format: &str, parts: &[&str]) -> Option<String> {
+fn fill_in_format(format: &str, parts: &[&str]) -> Option<String> {
     let mut pieces = format.split('$');
     let mut name = pieces.next()?.to_owned();
     for piece in pieces {
-        let (number, text) = piece.split_at(piece.bytes().take_while(u8::is_ascii_digit).count());
-        name.extend([*parts.get(number.parse::<usize>().ok()?)?, text]);
+        let digit_count = piece.bytes().take_while(u8::is_ascii_digit).count();
+        let (number, literal) = piece.split_at(digit_count);
+        let index: usize = number.parse().ok()?;
+        name.push_str(parts.get(index)?);
+        name.push_str(literal);
     }
     Some(name)
 }
 
-fn rule(text: &str) -> Result<NameRule, KerberosError> {
+fn parse_rewrite_rule(text: &str) -> Result<NameRule, KerberosError> {
     const FORM: &str = "it is neither DEFAULT nor RULE:[NUMBER:FORMAT](FILTER)s/PATTERN/REPLACEMENT/";
     let compiled = |pattern: &str| Regex::new(pattern).map_err(KerberosError::new);
     let (head, mut rest) =

@@ -15,7 +15,7 @@ const FULL: usize = 1_000_000;
 const PER_PRINCIPAL_MAX_WHEN_FULL: usize = 1_000;
 
 /// Entries stay this many seconds longer, because another thread may have read the clock before this one.
-const KEPT_LONGER: i64 = 60;
+const GRACE_SECONDS: i64 = 60;
 
 type AuthenticatorDigest = [u8; 32];
 
@@ -26,6 +26,7 @@ pub(super) struct ReplayCache {
     seen: BTreeMap<(i64, AuthenticatorDigest), AuthenticatorDigest>,
     /// The number of entries in `seen` for each principal.
     counts: BTreeMap<AuthenticatorDigest, usize>,
+    /// The number of entries at which the cache counts as full.
     full: usize,
 }
 
@@ -42,13 +43,15 @@ impl ReplayCache {
         valid_until: i64,
         now: i64,
     ) -> Result<(), &'static str> {
-        self.forget_before(now - KEPT_LONGER);
+        self.forget_before(now - GRACE_SECONDS);
         let client: AuthenticatorDigest = Sha256::digest(client).into();
-        if self.seen.len() >= self.full
-            && self.counts.get(&client).is_some_and(|count| *count >= PER_PRINCIPAL_MAX_WHEN_FULL)
-        {
+
+        let is_full = self.seen.len() >= self.full;
+        let has_used_its_share = self.counts.get(&client).is_some_and(|count| *count >= PER_PRINCIPAL_MAX_WHEN_FULL);
+        if is_full && has_used_its_share {
             return Err("this principal has logged in too often in the last minutes to recognize a replay");
         }
+
         let Entry::Vacant(vacant) = self.seen.entry((valid_until, Sha256::digest(encrypted).into())) else {
             tracing::info!(target: SECURITY_LOG, code = %MessageCode::LoginReplayed, "a Kerberos login was replayed");
             return Err("the message is a replay");
@@ -82,8 +85,8 @@ mod tests {
             .count();
         assert_eq!(accepted, 2 * PER_PRINCIPAL_MAX_WHEN_FULL);
         assert_eq!(cache.remember("kafka/one", b"first", 300, 0), Ok(()));
-        assert_eq!(cache.remember("kafka/one", b"first", 300, 300 + KEPT_LONGER), Err("the message is a replay"));
-        assert_eq!(cache.remember("eve", b"later", 700, 301 + KEPT_LONGER), Ok(()));
+        assert_eq!(cache.remember("kafka/one", b"first", 300, 300 + GRACE_SECONDS), Err("the message is a replay"));
+        assert_eq!(cache.remember("eve", b"later", 700, 301 + GRACE_SECONDS), Ok(()));
         assert_eq!((cache.seen.len(), cache.counts.len()), (1, 1));
     }
 }

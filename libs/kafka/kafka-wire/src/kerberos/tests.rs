@@ -13,7 +13,7 @@ use rskrb5::keytab::{self, EncryptionKey, Entry, Keytab};
 use rskrb5::spnego::{GSSAPI_INITIATOR_SEAL_USAGE, Krb5MechToken, WrapToken};
 use tempfile::TempDir;
 
-use super::initiate::{PendingLogin, is_good};
+use super::initiate::{PendingLogin, is_fresh};
 use super::*;
 
 /// The bytes of the keys: the service's, that of another service in the same keytab, and the session's.
@@ -266,7 +266,7 @@ fn a_service_finds_out_whether_it_can_open_its_own_tickets() {
 
 #[test]
 fn a_ticket_is_replaced_before_it_expires() {
-    let good = [0, 79, 80, 101].map(|seconds| is_good(&session(), UNIX_EPOCH + Duration::from_secs(seconds)));
+    let good = [0, 79, 80, 101].map(|seconds| is_fresh(&session(), UNIX_EPOCH + Duration::from_secs(seconds)));
     assert_eq!(good, [true, true, false, false]);
 }
 

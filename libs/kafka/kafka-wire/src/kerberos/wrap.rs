@@ -22,7 +22,8 @@ pub(crate) struct SecurityContext {
     pub(super) sequence_number: u32,
 }
 
-fn usage(of_acceptor: bool) -> u32 {
+/// The key usage number for the tokens of the server (the acceptor), or for those of the client.
+fn key_usage(of_acceptor: bool) -> u32 {
     if of_acceptor { GSSAPI_ACCEPTOR_SEAL_USAGE } else { GSSAPI_INITIATOR_SEAL_USAGE }
 }
 
@@ -34,7 +35,7 @@ impl SecurityContext {
     /// Builds this side's signed message, which says "no security layer".
     pub(super) fn build_no_layer_token(&self) -> Result<Vec<u8>, KerberosError> {
         let mut token = WrapToken::new(self.flags, self.sequence_number.into()).with_payload([NO_LAYER, 0, 0, 0]);
-        let signed = token.set_checksum(&self.key, usage(self.is_acceptor())).and_then(|()| token.encode());
+        let signed = token.set_checksum(&self.key, key_usage(self.is_acceptor())).and_then(|()| token.encode());
         signed.map_err(|error| KerberosError::new(format!("a message can't be signed: {error}")))
     }
 
@@ -42,7 +43,7 @@ impl SecurityContext {
     /// (`SaslServerCallbackHandler`): only the ticket counts.
     pub(super) fn check(&self, message: &[u8]) -> Result<(), KerberosError> {
         let payload = self
-            .opened(message)
+            .unwrap_token(message)
             .map_err(|error| KerberosError::new(format!("its last message is not authentic: {error}")))?;
         // The payload begins with a bit mask of security layers, and three bytes for a buffer size.
         match payload[..] {
@@ -52,22 +53,23 @@ impl SecurityContext {
     }
 
     /// Decrypts or verifies the other side's wrap token, and returns its payload.
-    fn opened(&self, message: &[u8]) -> Result<Vec<u8>, rskrb5::spnego::Error> {
+    fn unwrap_token(&self, message: &[u8]) -> Result<Vec<u8>, rskrb5::spnego::Error> {
         let of_acceptor = !self.is_acceptor();
         let token = WrapToken::decode(message, of_acceptor)?;
         if token.is_sealed() {
-            return token.decrypt_payload(&self.key, usage(of_acceptor));
+            return token.decrypt_payload(&self.key, key_usage(of_acceptor));
         }
+
         // A sender may rotate what follows the header (RFC 4121, 4.2.5), and `rskrb5` undoes that only if it is sealed.
         let mut message = message.to_vec();
         if let Some(body) = message.get_mut(WRAP_HEADER_BYTES..).filter(|body| !body.is_empty()) {
             body.rotate_left(usize::from(token.rrc) % body.len());
         }
         let token = WrapToken::decode(&message, of_acceptor)?;
-        match token.verify(&self.key, usage(of_acceptor))? {
-            true => Ok(token.payload.unwrap_or_default()),
-            false => Err(rskrb5::spnego::Error::GssChecksumMismatch),
+        if !token.verify(&self.key, key_usage(of_acceptor))? {
+            return Err(rskrb5::spnego::Error::GssChecksumMismatch);
         }
+        Ok(token.payload.unwrap_or_default())
     }
 
     /// Checks the server's offer, and returns the client's answer.

@@ -104,7 +104,7 @@ macro_rules! apis {
                 }
             }
 
-            fn body(api: &ServedApi, version: i16, bytes: Bytes) -> Result<Self, ConnectionError> {
+            fn decode_body(api: &ServedApi, version: i16, bytes: Bytes) -> Result<Self, ConnectionError> {
                 match api.key {
                     $($request::KEY => decode_request::<$request>(bytes, version).map(Self::$name),)+
                     _ => Err(ConnectionError::new("it is not served")),
@@ -113,7 +113,7 @@ macro_rules! apis {
         }
 
         /// Which kind of client sends the request in this frame; `None` if it is not served.
-        pub(super) fn asked_by(frame: &[u8]) -> Option<RequestAudience> {
+        pub(super) fn audience_of(frame: &[u8]) -> Option<RequestAudience> {
             match i16::from_be_bytes(*frame.first_chunk()?) {
                 $($request::KEY => Some(RequestAudience::$who),)+
                 _ => None,
@@ -217,7 +217,7 @@ pub fn advertised_api_versions() -> impl Iterator<Item = ApiVersion> {
 /// Reads an ApiVersions response of this version, without its length; `None` if it is an error, or can't be read.
 pub(super) fn read_api_versions(answer: &Bytes, version: i16) -> Option<ApiVersionsResponse> {
     // The header always has version 0, with only a correlation id (KIP-511).
-    let body = answer.slice(answer.len().min(4)..);
+    let body = answer.slice(answer.len().min(size_of::<i32>())..);
     decode_response::<ApiVersionsRequest>(body, version).ok().filter(|answer| answer.error_code == 0)
 }
 
@@ -244,7 +244,7 @@ impl Request {
         let mut bytes = CheckedBytes::new(frame);
         let header = RequestHeader::decode(&mut bytes, header_version(api, version))
             .map_err(|error| RequestDecodeError::Header(format!("{error:#}").trim().to_owned()))?;
-        let request = Self::body(api, version, bytes.into_rest());
+        let request = Self::decode_body(api, version, bytes.into_rest());
         let request = request.map_err(|reason| RequestDecodeError::Body {
             name: api.name,
             version,

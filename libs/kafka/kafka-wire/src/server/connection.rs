@@ -16,7 +16,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use super::api::{
-    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, asked_by,
+    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, audience_of,
 };
 use super::lanes::{CallerKind, RequestLanes};
 use super::login::{OwnLogin, log_in};
@@ -25,7 +25,7 @@ use crate::error::ConnectionError;
 use crate::frame::{FrameStart, encode_frame};
 
 /// A client must read a response within this time, or its connection is closed.
-const ANSWER_TAKEN_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// The client that sends a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,8 +57,8 @@ pub trait RequestHandler: Send + Sync + 'static {
         None
     }
 
-    /// Is called for a client that was refused without a call of [`Self::answer`]. It must be cheap. By default it does
-    /// nothing.
+    /// Notes that the listener has refused a client without calling [`Self::answer`]. It must be cheap. By default it
+    /// does nothing.
     fn note_refusal(&self, _refusal: ListenerRefusal) {}
 }
 
@@ -117,7 +117,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(ConnectionError::new)?;
         let Some(start) = start else { return Ok(None) };
         let length = start.length;
-        let audience = asked_by(&start.key);
+        let audience = audience_of(&start.key);
         if matches!(audience, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
             self.refuse_if_banned()?;
         }
@@ -127,9 +127,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
             None => CallerKind::Unauthenticated,
         };
         self.slot.note_request();
-        if kind.has_cluster_action()
-            && matches!(audience, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients))
-        {
+        let is_brokers_request =
+            matches!(audience, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients));
+        if kind.has_cluster_action() && is_brokers_request {
             self.slot.protect();
         }
 
@@ -172,7 +172,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
         while let Some(frame) = self.read_frame(caller).await? {
             let bytes = frame.bytes.clone();
-            if let Some(pending) = self.decode(frame).await.inspect_err(|_| self.note_unserved(&bytes, caller))? {
+            let decoded = self.decode(frame).await.inspect_err(|_| self.note_unserved(&bytes, caller))?;
+            if let Some(pending) = decoded {
                 return Ok(Some(pending));
             }
         }
@@ -232,6 +233,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         let PendingRequest { response_context, request, permit } = pending;
         caller.client_id.clone_from(&response_context.client_id);
         let frame = encode(&response_context, &self.service.answer(caller, request, response_context.version).await)?;
+
         // The permit is normally held while sending, because responses that the client does not read take memory too.
         // Callers with `ClusterAction` release it first, because a broker whose connection was cut must not hold up
         // other brokers.
@@ -271,11 +273,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
             // TLS may buffer what was written.
             self.stream.flush().await
         };
-        match timeout(ANSWER_TAKEN_WITHIN, answering).await {
+        match timeout(RESPONSE_READ_WITHIN, answering).await {
             Ok(answered) => answered.map_err(ConnectionError::new),
             Err(_) => Err(ConnectionError::new(format!(
                 "the client did not accept a response within {} s",
-                ANSWER_TAKEN_WITHIN.as_secs()
+                RESPONSE_READ_WITHIN.as_secs()
             ))),
         }
     }
@@ -294,6 +296,7 @@ pub(super) async fn authenticate_and_serve<S: AsyncRead + AsyncWrite + Unpin>(
             None => return Ok(()),
         }
     }
+
     loop {
         // A broker's session never expires here. It also carries the requests that the broker forwards for clients, and
         // Kafka's own controllers would not end it either.

@@ -34,9 +34,9 @@ impl ForwardedRequest {
     /// UNSUPPORTED_VERSION: the request can't be read, for whatever reason; the broker then knows that the envelope
     /// itself was valid (`EnvelopeUtils`). PRINCIPAL_DESERIALIZATION_FAILURE: the principal can't be read.
     pub fn open(envelope: EnvelopeRequest) -> Result<Self, KafkaError> {
-        let ip = address(&envelope.client_host_address).ok_or(KafkaError::InvalidRequest)?;
-        let (principal, token_authenticated) =
-            envelope.request_principal.and_then(principal).ok_or(KafkaError::PrincipalDeserializationFailure)?;
+        let ip = decode_address(&envelope.client_host_address).ok_or(KafkaError::InvalidRequest)?;
+        let ForwardedIdentity { principal, token_authenticated } =
+            envelope.request_principal.and_then(decode_identity).ok_or(KafkaError::PrincipalDeserializationFailure)?;
         let (response_context, request) = Request::read(envelope.request_data).map_err(|error| {
             tracing::info!(%error, "a forwarded request can't be answered");
             KafkaError::UnsupportedVersion
@@ -44,6 +44,7 @@ impl ForwardedRequest {
         if !request.is_forwarded() {
             return Err(KafkaError::InvalidRequest);
         }
+
         let client_id = response_context.client_id.clone();
         let caller = RequestCaller { address: SocketAddr::new(ip, 0), principal, token_authenticated, client_id };
         Ok(Self { response_context, request, caller })
@@ -52,8 +53,9 @@ impl ForwardedRequest {
     /// Describes the client and the request in an envelope that [`Self::open`] refuses with UNSUPPORTED_VERSION.
     /// Returns `None` if the request is not one that clients send.
     pub fn describe_unserved(envelope: &EnvelopeRequest) -> Option<ListenerRefusal> {
-        let (principal, _) = principal(envelope.request_principal.clone()?)?;
-        ListenerRefusal::of_unserved(&envelope.request_data, address(&envelope.client_host_address)?, Some(&principal))
+        let identity = decode_identity(envelope.request_principal.clone()?)?;
+        let ip = decode_address(&envelope.client_host_address)?;
+        ListenerRefusal::of_unserved(&envelope.request_data, ip, Some(&identity.principal))
     }
 
     /// The version of the request.
@@ -76,13 +78,19 @@ impl ForwardedRequest {
     }
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn decode_address(bytes: &[u8]) -> Option<IpAddr> {
     <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
-/// Decodes a principal in the format of `DefaultKafkaPrincipalBuilder`. The flag says whether the client authenticated
-/// with a delegation token.
-fn principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
+/// Who the client is, according to the broker that forwards its request.
+struct ForwardedIdentity {
+    principal: KafkaPrincipal,
+    /// Whether the client authenticated with a delegation token.
+    token_authenticated: bool,
+}
+
+/// Decodes a principal in the format of `DefaultKafkaPrincipalBuilder`.
+fn decode_identity(mut bytes: Bytes) -> Option<ForwardedIdentity> {
     if bytes.try_get_i16().ok()? != PRINCIPAL_VERSION {
         return None;
     }
@@ -93,7 +101,7 @@ fn principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
         return None;
     }
     let principal = KafkaPrincipal { kind: data._type.to_string(), name: data.name.to_string() };
-    Some((principal, data.token_authenticated))
+    Some(ForwardedIdentity { principal, token_authenticated: data.token_authenticated })
 }
 
 #[cfg(test)]

@@ -97,7 +97,7 @@ impl RelayTargets for ScriptedBroker {
     }
 }
 
-fn exchange<'a>(
+fn scripted_exchange<'a>(
     client: &[u8],
     slot: &'a ConnectionSlot,
     lanes: &'a RequestLanes,
@@ -106,19 +106,10 @@ fn exchange<'a>(
     let idle_max = ListenerLimits::default().idle_max;
     let principal = KafkaPrincipal::anonymous();
     let caller = RequestCaller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
-    (
-        RequestExchange {
-            stream,
-            address: CLIENT,
-            idle_max,
-            slot,
-            lanes,
-            service: &RefusingService,
-            ticket_end: None,
-            ban: None,
-        },
-        caller,
-    )
+    let service = &RefusingService;
+    let exchange =
+        RequestExchange { stream, address: CLIENT, idle_max, slot, lanes, service, ticket_end: None, ban: None };
+    (exchange, caller)
 }
 
 /// Decodes a frame without its length.
@@ -130,7 +121,7 @@ pub fn decode_request(frame: &[u8]) -> Option<Request> {
 pub async fn serve_connection(client: &[u8], requires_login: bool) {
     let Ok((slot, _)) = ConnectionSlots::new(1, 1).take(CLIENT.ip()) else { return };
     let lanes = RequestLanes::default();
-    let (exchange, caller) = exchange(client, &slot, &lanes);
+    let (exchange, caller) = scripted_exchange(client, &slot, &lanes);
     let login = OwnLogin::Plain([("alice".to_owned(), Secret::new("secret"))].into_iter().collect());
     let login = requires_login.then_some(&login);
     drop(authenticate_and_serve(exchange, caller, login).await);
@@ -141,7 +132,7 @@ pub async fn serve_connection(client: &[u8], requires_login: bool) {
 pub async fn relay_connection(client: &[u8], broker: [&[u8]; 2]) {
     let Ok((slot, _)) = ConnectionSlots::new(1, 1).take(CLIENT.ip()) else { return };
     let lanes = RequestLanes::default();
-    let (exchange, caller) = exchange(client, &slot, &lanes);
+    let (exchange, caller) = scripted_exchange(client, &slot, &lanes);
     let broker = ScriptedBroker(Mutex::new(broker.into_iter().rev().map(scripted_stream).collect()));
     drop(super::relay::relay(exchange, caller, true, None, &broker).await);
 }

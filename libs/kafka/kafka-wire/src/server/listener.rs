@@ -88,14 +88,8 @@ pub async fn listen_as_relay(
     login: ClientLogin,
     relay_targets: Arc<dyn RelayTargets>,
 ) -> io::Result<ListenerPort> {
-    open(
-        network,
-        address,
-        service,
-        limits,
-        ConnectionMode { security, relay_options: Some(RelayOptions { login, relay_targets }) },
-    )
-    .await
+    let relay_options = Some(RelayOptions { login, relay_targets });
+    open(network, address, service, limits, ConnectionMode { security, relay_options }).await
 }
 
 /// How connections are handled.
@@ -105,7 +99,7 @@ struct ConnectionMode {
     relay_options: Option<RelayOptions>,
 }
 
-/// The brokers that requests are relayed to.
+/// How clients log in at a relay, and the brokers that their requests are relayed to.
 #[derive(Clone)]
 struct RelayOptions {
     login: ClientLogin,
@@ -115,7 +109,7 @@ struct RelayOptions {
 /// How clients authenticate at a listener that acts as one of the brokers'.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientLogin {
-    /// They don't.
+    /// They don't authenticate.
     None,
     /// With SASL, which a broker checks, unless it is Kerberos.
     Sasl,
@@ -125,7 +119,7 @@ pub enum ClientLogin {
 
 impl ConnectionMode {
     /// Answers until the connection ends. Returns the reason, if it did not end normally.
-    async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
+    async fn serve_requests<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         exchange: RequestExchange<'_, S>,
         caller: RequestCaller,
@@ -182,6 +176,7 @@ async fn accept(
                 continue;
             }
         };
+
         match slots.take(address.ip()) {
             Ok((slot, displaced)) => {
                 let service = Arc::clone(&service);
@@ -190,7 +185,16 @@ async fn accept(
                 connections.spawn(async move {
                     let idle_max = limits.idle_max;
                     let service = &*service;
-                    let exchange = RequestExchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
+                    let exchange = RequestExchange {
+                        stream,
+                        address,
+                        idle_max,
+                        slot: &slot,
+                        lanes: &lanes,
+                        service,
+                        ticket_end: None,
+                        ban: None,
+                    };
                     tokio::select! {
                         ended = serve(exchange, &mode) => if let Err(reason) = ended {
                             tracing::info!(%address, %reason, "closed a connection");
@@ -207,12 +211,14 @@ async fn accept(
                 "refused a connection: {full}, because they are brokers'. Raise max.connections or max.connections.per.ip"
             ),
         }
+
         // Yield, or a flood of connections would displace new ones before their tasks have run for the first time.
         tokio::task::yield_now().await;
     }
 }
 
-/// Returns why the connection ended, if it did not end normally.
+/// Checks for a ban, completes the TLS handshake if the listener has TLS, and serves the connection. Returns why the
+/// connection ended, if it did not end normally.
 async fn serve(
     mut exchange: RequestExchange<'_, Box<dyn ConnectionStream>>,
     mode: &ConnectionMode,
@@ -222,12 +228,13 @@ async fn serve(
     if exchange.ban == Some(HostBan::Total) {
         return exchange.refuse_if_banned();
     }
+
     let caller = |principal| RequestCaller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
     if let Some(tls) = &mode.security.tls {
         let (stream, principal) = tls.accept(exchange.stream, address, exchange.service).await?;
         let exchange = RequestExchange { stream: Box::new(stream) as Box<dyn ConnectionStream>, ..exchange };
-        return mode.converse(exchange, caller(principal)).await;
+        return mode.serve_requests(exchange, caller(principal)).await;
     }
-    mode.converse(exchange, caller(KafkaPrincipal::anonymous())).await
+    mode.serve_requests(exchange, caller(KafkaPrincipal::anonymous())).await
 }

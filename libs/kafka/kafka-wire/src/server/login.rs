@@ -72,7 +72,7 @@ impl PlainUsers {
     /// The user who sent this message (RFC 4616), or why it is refused.
     fn authenticate(&self, message: &[u8]) -> Result<&str, &'static str> {
         let message = str::from_utf8(message).map_err(|_| "the message is not text")?;
-        // A fourth part is enough to refuse the message.
+        // A valid message has three parts. Splitting stops at a fourth, which is enough to refuse the message.
         let parts: Vec<&str> = message.splitn(4, '\0').collect();
         let [acts_for, name, password] = parts[..] else {
             return Err("the message is not valid for PLAIN");
@@ -80,7 +80,7 @@ impl PlainUsers {
         if !acts_for.is_empty() && acts_for != name {
             return Err("a user can't act for another one");
         }
-        let known = self.0.get_key_value(name).filter(|(_, known)| is_same(known.expose(), password));
+        let known = self.0.get_key_value(name).filter(|(_, known)| is_same_password(known.expose(), password));
         known.map(|(name, _)| name.as_str()).ok_or("Invalid username or password")
     }
 }
@@ -102,7 +102,7 @@ pub(super) fn record_failed_login(
 }
 
 /// Compares two passwords in constant time, by comparing HMACs that use them as keys. An empty one never matches.
-fn is_same(known: &str, given: &str) -> bool {
+fn is_same_password(known: &str, given: &str) -> bool {
     const LABEL: &[u8] = b"password";
     !given.is_empty()
         && ScramHash::Sha256.is_signed(given.as_bytes(), LABEL, &ScramHash::Sha256.sign(known.as_bytes(), LABEL))
@@ -127,29 +127,29 @@ async fn answer_until_logged_in<S: AsyncRead + AsyncWrite + Unpin>(
     login: &OwnLogin,
     caller: &RequestCaller,
 ) -> Result<Option<KafkaPrincipal>, ConnectionError> {
-    let mut is_agreed = false;
+    let mut is_mechanism_agreed = false;
     while let Some(PendingRequest { response_context, request, permit }) = exchange.read_request(None).await? {
         let answer = match &request {
             Request::ApiVersions(_) => exchange.service.answer(caller, request, response_context.version).await,
-            Request::SaslHandshake(wanted) if !is_agreed => {
+            Request::SaslHandshake(wanted) if !is_mechanism_agreed => {
                 let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
-                is_agreed = *wanted.mechanism == *mechanism;
-                if is_agreed && let OwnLogin::Kerberos(acceptor) = login {
-                    // An unauthenticated client must not hold this permit while the login's next request waits for
-                    // another.
+                is_mechanism_agreed = *wanted.mechanism == *mechanism;
+                if is_mechanism_agreed && let OwnLogin::Kerberos(acceptor) = login {
+                    // Release this permit, because an unauthenticated client must not hold one while the login's next
+                    // request waits for a second one.
                     drop(permit);
                     return super::gssapi::log_in(exchange, &response_context, acceptor).await.map(Some);
                 }
-                if !is_agreed {
+                if !is_mechanism_agreed {
                     exchange.note_failed_login();
                 }
-                let code = if is_agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
+                let code = if is_mechanism_agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
                 Response::SaslHandshake(
                     SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(mechanism)]),
                 )
             }
             Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. })
-                if is_agreed && let OwnLogin::Plain(users) = login =>
+                if is_mechanism_agreed && let OwnLogin::Plain(users) = login =>
             {
                 return check_password(exchange, &response_context, users, auth_bytes).await.map(Some);
             }

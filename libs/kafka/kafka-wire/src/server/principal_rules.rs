@@ -6,7 +6,7 @@ use std::fmt;
 use kafka_config::ConfigError;
 use regex_lite::Regex;
 
-use crate::java_regex::replaced;
+use crate::java_regex::replace_matches;
 
 /// One rule.
 #[derive(Debug, Clone)]
@@ -43,7 +43,8 @@ impl PrincipalRules {
                 rest = next.trim_start();
                 continue;
             }
-            let (rule, after) = rule(rest)?;
+
+            let (rule, after) = parse_rule(rest)?;
             rules.push(rule);
             let after = after.trim_start();
             rest = match after.strip_prefix(',') {
@@ -64,7 +65,7 @@ impl PrincipalRules {
         match self.0.iter().find(applies)? {
             PrincipalRule::Default => Some(subject.to_owned()),
             PrincipalRule::Replace { part, replacement, case, .. } => {
-                let name = replaced(subject, part, replacement, true)?;
+                let name = replace_matches(subject, part, replacement, true)?;
                 match case {
                     Some('L') => Some(name.to_lowercase()),
                     Some(_) => Some(name.to_uppercase()),
@@ -76,17 +77,19 @@ impl PrincipalRules {
 }
 
 /// The first rule of a text, and what follows it.
-fn rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
+fn parse_rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
     if let Some(after) = text.strip_prefix("DEFAULT") {
         return Ok((PrincipalRule::Default, after));
     }
+
     let unusable = |why: &dyn fmt::Display| ConfigError::new(format!("the rule {text:?} can't be used: {why}"));
     let rest = text.strip_prefix("RULE:").ok_or_else(|| unusable(&"it begins with neither RULE: nor DEFAULT"))?;
-    let parts =
-        split_at_unescaped_slash(rest).and_then(|(pattern, rest)| Some((pattern, split_at_unescaped_slash(rest)?)));
-    let (pattern, (replacement, after)) = parts.ok_or_else(|| unusable(&"it has no PATTERN/REPLACEMENT/"))?;
+    let incomplete = || unusable(&"it has no PATTERN/REPLACEMENT/");
+    let (pattern, rest) = split_at_unescaped_slash(rest).ok_or_else(incomplete)?;
+    let (replacement, after) = split_at_unescaped_slash(rest).ok_or_else(incomplete)?;
     let case = after.chars().next().filter(|case| ['L', 'U'].contains(case));
     let after = after.strip_prefix(['L', 'U']).unwrap_or(after);
+
     let compiled = |pattern: &str| Regex::new(pattern).map_err(|error| unusable(&error));
     let whole = compiled(&format!("^(?:{pattern})$"))?;
     let part = compiled(pattern)?;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use kafka_common::{KafkaError, KafkaPrincipal};
 use kafka_protocol::messages::ApiKey;
 
-use super::api::{RequestAudience, asked_by};
+use super::api::{RequestAudience, audience_of};
 use super::connection::RequestCaller;
 
 /// No request has a key or a version this high, so such bytes are not from a client of Kafka.
@@ -62,7 +62,8 @@ fn identify_client_request(frame: &[u8]) -> Option<(String, i16)> {
     if !(0..KEY_EXCLUSIVE).contains(&key) || !(0..VERSION_EXCLUSIVE).contains(&version) {
         return None;
     }
-    if asked_by(frame) == Some(RequestAudience::Brokers) {
+
+    if audience_of(frame) == Some(RequestAudience::Brokers) {
         return None;
     }
     match ApiKey::try_from(key) {

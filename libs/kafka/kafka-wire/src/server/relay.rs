@@ -39,7 +39,7 @@ use self::login::{LoginProgress, SessionEnd};
 use self::own_settings::RedirectedRequest;
 use self::scope::RequestScope;
 use super::api::{
-    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, asked_by,
+    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, audience_of,
     read_api_versions,
 };
 use super::connection::{PendingRequest, ReceivedFrame, RequestCaller, RequestExchange};
@@ -111,16 +111,16 @@ enum RequestTarget {
 /// Decides who answers a request. A client's request for a controller is answered here only if we know who the client
 /// is. Otherwise it is relayed to a broker, which does know, and forwards the request with the client's identity.
 fn route_request(frame: &[u8], is_user_known: bool) -> RequestTarget {
-    match asked_by(frame) {
+    match audience_of(frame) {
         Some(RequestAudience::Clients) if is_user_known => RequestTarget::Controller,
-        Some(RequestAudience::Brokers) if is_asked_of_zookeepers_controller(frame) => RequestTarget::Controller,
+        Some(RequestAudience::Brokers) if is_zookeeper_mode_controller_request(frame) => RequestTarget::Controller,
         _ => RequestTarget::Brokers,
     }
 }
 
 /// Whether it is a request that a broker in ZooKeeper mode sends to its controller. All other requests from brokers to
 /// controllers go to the controllers' own listener.
-fn is_asked_of_zookeepers_controller(frame: &[u8]) -> bool {
+fn is_zookeeper_mode_controller_request(frame: &[u8]) -> bool {
     use kafka_protocol::messages::{AllocateProducerIdsRequest, AlterPartitionRequest, ControlledShutdownRequest};
     const KEYS: [i16; 3] =
         [ControlledShutdownRequest::KEY, AlterPartitionRequest::KEY, AllocateProducerIdsRequest::KEY];
@@ -142,7 +142,7 @@ fn changes_brokers_configs(request: &Request) -> bool {
 
 /// Fails, which closes the connection, if the request needs the brokers' Java classes. Kafka's Java client sends such a
 /// request to any node. It tries another node if the connection is closed, but not if it gets an error response.
-fn leave_to_brokers(
+fn refuse_if_brokers_classes_needed(
     request: &Request,
     user: &KafkaPrincipal,
     relay_targets: &dyn RelayTargets,
@@ -214,10 +214,12 @@ impl UpstreamConnection {
         let mut start = vec![0; length.min(inspected_max)];
         self.stream.read_exact(&mut start).await.map_err(ended)?;
         let rest = length - start.len();
+
         let start = Bytes::from(start);
         let start = edit(&start).unwrap_or(start);
         let length = u32::try_from(start.len() + rest).map_err(|error| ended(std::io::Error::other(error)))?;
         to.write_all(&[&length.to_be_bytes(), &start[..]].concat()).await.map_err(ended)?;
+
         let copied = tokio::io::copy(&mut (&mut self.stream).take(rest as u64), to).await.map_err(ended)?;
         if copied < rest as u64 {
             return Err(ConnectionError::new(format!(
@@ -272,14 +274,20 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(ConnectionError::new(format!("{} is not answered: {why}", request.name())));
             }
+
             let session = check_session(login.session_end(), upstream.as_mut(), relay_targets).await;
-            let Some(has_session) = session else { return Ok(()) };
-            if !has_session {
-                return Err(ConnectionError::new("its session has ended, and it has not authenticated again"));
+            match session {
+                SessionState::Valid => {}
+                SessionState::Ended => {
+                    return Err(ConnectionError::new("its session has ended, and it has not authenticated again"));
+                }
+                SessionState::Unverifiable => return Ok(()),
             }
-            leave_to_brokers(&request, &caller.principal, relay_targets)
+
+            refuse_if_brokers_classes_needed(&request, &caller.principal, relay_targets)
                 .inspect_err(|_| exchange.note_not_relayed(&frame, &caller))?;
-            if !(may_relay && changes_brokers_configs(&request)) {
+            let is_validated_by_broker = may_relay && changes_brokers_configs(&request);
+            if !is_validated_by_broker {
                 exchange.serve(&mut caller, PendingRequest { response_context, request, permit }).await?;
                 continue;
             }
@@ -300,6 +308,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             // that knows the leaders sends none of these requests here.
             return Err(ConnectionError::new("a controller has no replicas, and does not accept messages"));
         }
+
         // Requests for this node's groups, transactions or log directories get an empty list. That excludes a client
         // that has not finished a login: its request is relayed, and the broker closes the connection.
         if (is_user_known || login == LoginProgress::Unknown)
@@ -308,6 +317,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             exchange.send_raw_response(&list).await?;
             continue;
         }
+
         // End the connection, so that the client reconnects and is relayed to the better broker.
         if upstream.as_ref().is_some_and(|broker| relay_targets.has_better_broker(broker.id)) {
             return Ok(());
@@ -328,7 +338,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
 
         // Everything else goes to a broker.
         if !is_for_anybody {
-            // Fetch has passed the ban so far as a request of brokers, but consumers send it too.
+            // `read_frame` lets Fetch through despite a ban, because brokers send it. But consumers send it too.
             exchange.refuse_if_banned()?;
         }
         if has_assumed_versions {
@@ -336,6 +346,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             // has started since may not support them, so make the client reconnect.
             return Ok(());
         }
+
         let connected = match upstream.take() {
             Some(connected) => connected,
             None => match (relay_targets.connect().await, &setup_request) {
@@ -395,24 +406,33 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// Whether the client's session is still valid. Returns `None` if only the broker knows, but that broker can't or
-/// shouldn't be asked, so that the client has to reconnect.
+/// Whether a client's session is still valid.
+#[derive(Clone, Copy)]
+enum SessionState {
+    Valid,
+    Ended,
+    /// Only the broker knows, but that broker can't or shouldn't be asked. The client has to reconnect.
+    Unverifiable,
+}
+
+/// Checks the client's session, and asks the broker if it has not disclosed when the session ends.
 async fn check_session(
     end: SessionEnd,
     upstream: Option<&mut UpstreamConnection>,
     relay_targets: &dyn RelayTargets,
-) -> Option<bool> {
-    match end {
-        SessionEnd::Never => Some(true),
-        SessionEnd::At(end) => Some(Instant::now() < end),
+) -> SessionState {
+    let is_valid = match end {
+        SessionEnd::Never => true,
+        SessionEnd::At(end) => Instant::now() < end,
         SessionEnd::Undisclosed => {
-            let broker = upstream?;
+            let Some(broker) = upstream else { return SessionState::Unverifiable };
             if relay_targets.has_better_broker(broker.id) {
-                return None;
+                return SessionState::Unverifiable;
             }
-            Some(broker.is_still_answering().await)
+            broker.is_still_answering().await
         }
-    }
+    };
+    if is_valid { SessionState::Valid } else { SessionState::Ended }
 }
 
 /// Relays the response to ApiVersions with this controller's versions merged in, and keeps the broker's in `versions`.
@@ -456,9 +476,9 @@ async fn relay_other_response(
     relay_targets: &dyn RelayTargets,
 ) -> Result<(), ConnectionError> {
     if let Some(version) = metadata_version
-        && let Some(own) = relay_targets.describe_self().await
+        && let Some(controller) = relay_targets.describe_self().await
     {
-        let add_controller = |start: &Bytes| listing::with_controller(start, version, &own);
+        let add_controller = |start: &Bytes| listing::with_controller(start, version, &controller);
         return broker.relay_response(client, INSPECTED_BYTES_MAX, add_controller).await;
     }
     broker.relay_response(client, 0, |_| None).await

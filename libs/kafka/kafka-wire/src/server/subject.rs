@@ -41,6 +41,7 @@ pub(super) fn subject(certificate: &[u8]) -> Option<String> {
     let mut outer = certificate;
     let mut certificate = read_content(&mut outer, tag::SEQUENCE)?;
     let mut signed = read_content(&mut certificate, tag::SEQUENCE)?;
+
     if signed.first() == Some(&tag::VERSION) {
         read_content(&mut signed, tag::VERSION)?;
     }
@@ -50,25 +51,26 @@ pub(super) fn subject(certificate: &[u8]) -> Option<String> {
     for _ in 0..3 {
         read_content(&mut signed, tag::SEQUENCE)?;
     }
+
     let mut names = read_content(&mut signed, tag::SEQUENCE)?;
     let mut written = Vec::new();
     while !names.is_empty() {
-        written.push(relative_name(read_content(&mut names, tag::SET)?)?);
+        written.push(format_relative_name(read_content(&mut names, tag::SET)?)?);
     }
     written.reverse();
     Some(written.join(","))
 }
 
 /// One level of the name, usually a single attribute.
-fn relative_name(mut set: &[u8]) -> Option<String> {
+fn format_relative_name(mut set: &[u8]) -> Option<String> {
     let mut attributes = Vec::new();
     while !set.is_empty() {
         let mut attribute = read_content(&mut set, tag::SEQUENCE)?;
         let kind = decode_oid(read_content(&mut attribute, tag::OBJECT_IDENTIFIER)?)?;
         let value = read_element(&mut attribute)?;
         let name = NAMES.iter().find(|(number, _)| *number == kind).map(|(_, name)| *name);
-        let written = match (name, text(&value)) {
-            (Some(name), AttributeValue::Some(text)) => format!("{name}={}", escaped(&text)),
+        let written = match (name, decode_value(&value)) {
+            (Some(name), AttributeValue::Text(text)) => format!("{name}={}", escape(&text)),
             (_, AttributeValue::Broken) => return None,
             (name, _) => format!("{}=#{}", name.unwrap_or(&kind), hexadecimal(value.whole)),
         };
@@ -96,6 +98,8 @@ fn read_element<'a>(bytes: &mut &'a [u8]) -> Option<DerElement<'a>> {
     if tag & 0x1f == 0x1f {
         return None;
     }
+
+    // A length below 128 is that byte itself. Otherwise the byte says how many bytes of length follow.
     let (length, rest) = match *first {
         short @ ..=0x7f => (usize::from(short), rest),
         long @ 0x81..=0x84 => {
@@ -105,6 +109,7 @@ fn read_element<'a>(bytes: &mut &'a [u8]) -> Option<DerElement<'a>> {
         }
         _ => return None,
     };
+
     let (content, after) = rest.split_at_checked(length)?;
     *bytes = after;
     Some(DerElement { tag: *tag, content, whole: all.get(..all.len() - after.len())? })
@@ -138,14 +143,14 @@ fn decode_oid(bytes: &[u8]) -> Option<String> {
 
 /// The value of an attribute.
 enum AttributeValue {
-    Some(String),
+    Text(String),
     /// Its type is not a string in Java.
-    None,
+    Binary,
     /// Its type is a string, but the content is not valid.
     Broken,
 }
 
-fn text(value: &DerElement<'_>) -> AttributeValue {
+fn decode_value(value: &DerElement<'_>) -> AttributeValue {
     let bytes = value.content;
     let text = match value.tag {
         tag::UTF8_STRING => String::from_utf8(bytes.to_vec()).ok(),
@@ -163,16 +168,16 @@ fn text(value: &DerElement<'_>) -> AttributeValue {
             let chars = pairs.iter().map(|pair| char::from_u32(u16::from_be_bytes(*pair).into()));
             if rest.is_empty() { chars.collect() } else { None }
         }
-        _ => return AttributeValue::None,
+        _ => return AttributeValue::Binary,
     };
     match text {
-        Some(text) => AttributeValue::Some(text),
+        Some(text) => AttributeValue::Text(text),
         None => AttributeValue::Broken,
     }
 }
 
 /// Escapes a value as in RFC 2253: special characters, and blanks at either end.
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     // Java treats a carriage return as a space here.
     let blank = |c: char| c == ' ' || c == '\r';
     let leading_blanks_end = text.len() - text.trim_start_matches(blank).len();

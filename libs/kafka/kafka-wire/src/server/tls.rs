@@ -48,6 +48,7 @@ pub(super) fn names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
     let first = certificates.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
     let parsed = ParsedCertificate::try_from(first).map_err(|error| unusable(&files.certificate, error.to_string()))?;
     let Ok(name) = ServerName::try_from(host) else { return Ok(false) };
+
     match verify_server_name(&parsed, &name) {
         Err(TlsError::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
             let has_dns_names = presented.iter().any(|alternative| alternative.starts_with("DnsName"));
@@ -112,10 +113,10 @@ impl ListenerTls {
             }
         }
         let files = files.clone();
-        Ok(Self { acceptor: Arc::new(ReloadingValue::new(watched, move || Self::acceptor(&files))?), rules })
+        Ok(Self { acceptor: Arc::new(ReloadingValue::new(watched, move || Self::build_acceptor(&files))?), rules })
     }
 
-    fn acceptor(files: &ListenerFiles) -> Result<TlsAcceptor> {
+    fn build_acceptor(files: &ListenerFiles) -> Result<TlsAcceptor> {
         let ListenerFiles { certificate, key, clients, policy, .. } = files;
         let mut provider = Arc::unwrap_or_clone(pem_files::provider());
         provider.cipher_suites.retain(|suite| is_allowed(suite, policy));
@@ -148,7 +149,7 @@ impl ListenerTls {
         Ok(TlsAcceptor::from(Arc::new(config)))
     }
 
-    /// Secures a connection, and determines the client's principal. Returns why that failed.
+    /// Performs the TLS handshake, and determines the client's principal.
     pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         plain: S,
@@ -158,7 +159,7 @@ impl ListenerTls {
         let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.current().accept(plain)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
-                // Other kinds mean that the client has gone, as a load balancer's probe does.
+                // Any other kind of error means that the client has disconnected, as a load balancer's probe does.
                 if error.kind() == std::io::ErrorKind::InvalidData {
                     record_failed_login(service, address, "TLS", None, &error.to_string());
                 }
@@ -171,6 +172,7 @@ impl ListenerTls {
                 )));
             }
         };
+
         let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let principal = presented.map(|certificate| map_to_principal(certificate, &self.rules)).transpose();
         let principal =

@@ -48,7 +48,7 @@ pub fn channel_security(file: &Path) -> Result<ChannelSecurity, ConfigError> {
 /// # Errors
 /// The key, and why its value can't be used; or a file can't be read.
 pub fn client_security(client: &Properties) -> Result<ChannelSecurity, ConfigError> {
-    ClientSettings::of(client)?.security()
+    ClientSettings::of(client)?.into_security()
 }
 
 /// How one of Kafka's controllers connects to the others, according to its configuration file. Settings for their
@@ -118,30 +118,35 @@ impl ClientSettings {
     fn of(properties: &Properties) -> Result<Self, ConfigError> {
         let is_oauth = properties.get("sasl.mechanism").map(str::trim) == Some(OAUTHBEARER);
         for key in properties.keys().filter(|key| key.starts_with("sasl.") || key.starts_with("ssl.")) {
-            if !(SUPPORTED_SECURITY_KEYS.contains(&key) || is_oauth && oauth::KNOWN.contains(&key)) {
+            let is_supported =
+                SUPPORTED_SECURITY_KEYS.contains(&key) || (is_oauth && oauth::SUPPORTED_KEYS.contains(&key));
+            if !is_supported {
                 return Err(ConfigError::new(format!("{key} {}", unsupported_key_reason(key))));
             }
         }
 
         let keys = SettingsReader(properties);
-        let sasl = sasl(&keys)?;
-        let tls = tls(&keys)?;
-        let protocol = keys.text("security.protocol")?.map(str::parse::<SecurityProtocol>);
+        let sasl = read_sasl_settings(&keys)?;
+        let tls = read_tls_settings(&keys)?;
+        let protocol = keys.get_resolved("security.protocol")?.map(str::parse::<SecurityProtocol>);
         // The value is not shown: see `SettingsReader`.
         let protocol = protocol
             .transpose()
             .map_err(|_| ConfigError::new("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
-        // Logins need TLS if `security.protocol` has it. If that names no SASL protocol, they need it if there is a
-        // truststore.
+
         let logs_in_only_over_tls = match protocol {
-            Some(protocol) => protocol.tls || (!protocol.sasl && tls.is_some()),
-            None => tls.is_some(),
+            // SSL or SASL_SSL requires TLS.
+            Some(SecurityProtocol { tls: true, .. }) => true,
+            // SASL_PLAINTEXT explicitly allows logins without TLS.
+            Some(SecurityProtocol { tls: false, sasl: true }) => false,
+            // Otherwise a truststore shows that the operator expects TLS.
+            Some(SecurityProtocol { tls: false, sasl: false }) | None => tls.is_some(),
         };
         Ok(Self { sasl, tls, logs_in_only_over_tls })
     }
 
     /// Reads the files that the settings name.
-    fn security(self) -> Result<ChannelSecurity, ConfigError> {
+    fn into_security(self) -> Result<ChannelSecurity, ConfigError> {
         let security = match self.tls {
             Some(files) => ChannelSecurity::default().with_tls(&files).map_err(ConfigError::new)?,
             None => ChannelSecurity::default(),
@@ -179,14 +184,14 @@ pub(super) struct SettingsReader<'a>(pub(super) &'a Properties);
 
 impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is missing or empty.
-    fn text(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
+    fn get_resolved(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
         self.0.get_resolved(key).map_err(ConfigError::new)
     }
 
     /// The location of a store. Its type must be set, because Kafka's default is JKS.
-    pub(super) fn pem(&self, store: &str) -> Result<Option<PathBuf>, ConfigError> {
-        let Some(location) = self.text(&format!("ssl.{store}.location"))? else { return Ok(None) };
-        match self.text(&format!("ssl.{store}.type"))? {
+    pub(super) fn pem_location(&self, store: &str) -> Result<Option<PathBuf>, ConfigError> {
+        let Some(location) = self.get_resolved(&format!("ssl.{store}.location"))? else { return Ok(None) };
+        match self.get_resolved(&format!("ssl.{store}.type"))? {
             Some(kind) if kind.eq_ignore_ascii_case("PEM") => Ok(Some(location.into())),
             _ => Err(ConfigError::new(format!(
                 "ssl.{store}.type is not PEM, the only supported type: convert it with `openssl pkcs12` (a JKS \
@@ -196,9 +201,9 @@ impl<'a> SettingsReader<'a> {
     }
 }
 
-fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> {
-    let mechanism = keys.text("sasl.mechanism")?;
-    let Some(config) = keys.text("sasl.jaas.config")? else {
+fn read_sasl_settings(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> {
+    let mechanism = keys.get_resolved("sasl.mechanism")?;
+    let Some(config) = keys.get_resolved("sasl.jaas.config")? else {
         return match mechanism {
             Some(_) => Err(ConfigError::new(
                 "sasl.jaas.config is missing: it must contain the login module with the credentials",
@@ -215,7 +220,7 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
         None => return Err(ConfigError::new(format!("sasl.mechanism is missing: set it to one of {known}"))),
         Some(GSSAPI) => {
             let login = kerberos::login(&module, keys.0).map_err(jaas_config_error)?;
-            let service = keys.text(SERVICE_NAME)?.or(module.options.get("serviceName").map(String::as_str));
+            let service = keys.get_resolved(SERVICE_NAME)?.or(module.options.get("serviceName").map(String::as_str));
             let service = service.ok_or_else(|| {
                 ConfigError::new(format!(
                     "{SERVICE_NAME} is missing: set it to the first part of the brokers' principals"
@@ -226,7 +231,7 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
         Some(OAUTHBEARER) => SaslSettings::OAuth(oauth::login(&module, keys.0)?),
         Some(other) => {
             let unknown = |_| ConfigError::new(format!("sasl.mechanism is {other:?}: use one of {known}"));
-            SaslSettings::Password(password(other.parse().map_err(unknown)?, &module)?)
+            SaslSettings::Password(read_credentials(other.parse().map_err(unknown)?, &module)?)
         }
     };
     Ok(Some(settings))
@@ -236,7 +241,7 @@ fn jaas_config_error(reason: impl std::fmt::Display) -> ConfigError {
     ConfigError::new(format!("sasl.jaas.config: {reason}"))
 }
 
-fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<SaslCredentials, ConfigError> {
+fn read_credentials(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<SaslCredentials, ConfigError> {
     let wanted = match mechanism {
         SaslMechanism::Plain => jaas::PLAIN_MODULE,
         SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => jaas::SCRAM_MODULE,
@@ -247,6 +252,7 @@ fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<Sasl
     if module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         return Err(jaas_config_error("delegation tokens (tokenauth) are for clients, not for a controller"));
     }
+
     let option = |name: &str| {
         let given = module.options.get(name).filter(|value| !value.is_empty());
         given.cloned().ok_or_else(|| jaas_config_error(format!("{name} is missing")))
@@ -258,13 +264,14 @@ fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<Sasl
     })
 }
 
-fn tls(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, ConfigError> {
+fn read_tls_settings(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, ConfigError> {
     for key in ["ssl.protocol", "ssl.enabled.protocols"] {
-        let versions = keys.text(key)?.unwrap_or("TLSv1.2");
+        let versions = keys.get_resolved(key)?.unwrap_or("TLSv1.2");
         if !versions.split(',').any(|version| matches!(version.trim(), "TLS" | "TLSv1.2" | "TLSv1.3")) {
             return Err(ConfigError::new(format!("{key}: only TLSv1.2 and TLSv1.3 are supported")));
         }
     }
+
     let algorithm = "ssl.endpoint.identification.algorithm";
     // Unlike for other keys, an empty value differs from a missing one.
     let verify_host = match keys.0.get(algorithm).map(str::trim) {
@@ -273,13 +280,14 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, ConfigError> {
         Some(given) if given.eq_ignore_ascii_case("https") => true,
         Some(_) => return Err(ConfigError::new(format!("{algorithm} must be https, or empty to accept any host"))),
     };
-    let identity = keys.pem("keystore")?.map(|file| IdentityFiles { certificate: file.clone(), key: file });
-    match (keys.pem("truststore")?, identity) {
+
+    let identity = keys.pem_location("keystore")?.map(|file| IdentityFiles { certificate: file.clone(), key: file });
+    match (keys.pem_location("truststore")?, identity) {
         (Some(authorities), identity) => Ok(Some(BrokerFiles { authorities, identity, verify_host })),
         (None, None) => Ok(None),
         (None, Some(_)) => Err(ConfigError::new(
             "ssl.truststore.location is missing: set it to a PEM file with the certificates of the \
-                                authorities that signed the brokers' certificates",
+             authorities that signed the brokers' certificates",
         )),
     }
 }
@@ -344,7 +352,7 @@ mod tests {
             ("SASL_PLAINTEXT", AUTHORITIES, false),
         ] {
             let read = settings(&format!("security.protocol={protocol}\nsasl.mechanism=PLAIN\n{PLAIN}\n{authorities}"));
-            let security = ClientSettings { tls: None, ..read.unwrap() }.security().unwrap();
+            let security = ClientSettings { tls: None, ..read.unwrap() }.into_security().unwrap();
             let unencrypted =
                 metadata_core::image::ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 };
             assert_eq!(security.for_endpoint(&unencrypted).is_err(), needs_tls, "{protocol} {authorities}");

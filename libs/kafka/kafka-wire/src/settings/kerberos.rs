@@ -38,27 +38,33 @@ pub(super) fn module_key(listener: &str) -> String {
 pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<KerberosService>, ConfigError> {
     let key = module_key(listener);
     let Some(config) = file.get_resolved(&key).map_err(ConfigError::new)? else { return Ok(None) };
-    let read = jaas::parse(config).and_then(|module| {
-        // Kafka's controllers inherit this setting at the hand-over, and can't accept tickets without these two
-        // options.
-        let is_on = |name: &&str| module.options.get(*name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        match (login(&module, file)?, ["useKeyTab", "storeKey"].iter().find(|name| !is_on(name))) {
-            (login, None) => Ok(login),
-            (_, Some(name)) => Err(ConfigError::new(format!("{name}=true is missing"))),
-        }
-    });
-    let login = read.map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
+    let login = read_listener_login(config, file).map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
     let rules =
         file.get_for_listener(listener, "sasl.kerberos.principal.to.local.rules").unwrap_or("DEFAULT").to_owned();
     Ok(Some(KerberosService { login, rules }))
 }
 
+/// The principal and the keytab in a listener's `sasl.jaas.config`.
+fn read_listener_login(config: &str, file: &Properties) -> Result<KeytabLogin, ConfigError> {
+    let module = jaas::parse(config)?;
+    let keytab_login = login(&module, file)?;
+
+    // Kafka's controllers inherit this setting at the hand-over, and can't accept tickets without these two options.
+    for name in ["useKeyTab", "storeKey"] {
+        let is_enabled = module.options.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        if !is_enabled {
+            return Err(ConfigError::new(format!("{name}=true is missing")));
+        }
+    }
+    Ok(keytab_login)
+}
+
 /// The listeners for which a file has a keytab, by name in upper case.
 pub fn kerberos_listeners(file: &Properties) -> BTreeMap<String, KerberosService> {
     let mut all = BTreeMap::new();
-    for listener in
-        file.keys().filter_map(|key| key.strip_prefix("listener.name.")?.strip_suffix(".gssapi.sasl.jaas.config"))
-    {
+    let listeners =
+        file.keys().filter_map(|key| key.strip_prefix("listener.name.")?.strip_suffix(".gssapi.sasl.jaas.config"));
+    for listener in listeners {
         // Errors are ignored, because a broker's file may have unusable login modules for listeners that the
         // controllers lack.
         if let Ok(Some(service)) = service(file, listener) {

@@ -90,7 +90,7 @@ fn store_file(properties: &Properties, listener: &str, store: &str, purpose: &st
         }
     }
 
-    let Some(file) = SettingsReader(&found).pem(store)? else {
+    let Some(file) = SettingsReader(&found).pem_location(store)? else {
         return Err(ConfigError::new(format!("{location_key} is missing: set it to a PEM file with {purpose}")));
     };
     // Kafka's controller refuses a password for a PEM store, so it would not start after the hand-over.
@@ -109,12 +109,14 @@ impl BrokersListener {
         let protocol = protocol_of(properties, listener)?;
         let SecurityProtocol { tls, sasl } = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
         // At a SASL listener, only the `ssl.client.auth` with the listener's prefix counts (KIP-684).
-        let auth = match sasl {
-            true => properties.get(&format!("listener.name.{}.ssl.client.auth", listener.to_lowercase())),
-            false => properties.get_for_listener(listener, "ssl.client.auth"),
+        let auth = if sasl {
+            properties.get(&format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()))
+        } else {
+            properties.get_for_listener(listener, "ssl.client.auth")
         };
         let auth = auth.unwrap_or("none").trim().to_lowercase();
         let asks_for_certificates = tls && auth != "none";
+
         let service = kerberos::service(properties, listener)?;
         Ok(Self {
             protocol,
@@ -149,11 +151,13 @@ impl ListenerSettings {
         if !protocol.is_some_and(|protocol| protocol.sasl) {
             return Ok(Self { protocol, ..Self::default() });
         }
+
         let is_plain = properties.get("sasl.mechanism.controller.protocol").map(str::trim) == Some(PLAIN);
         if !is_plain && let Some(service) = kerberos::service(properties, listener)? {
             return Ok(Self { protocol, kerberos: Some(service), ..Self::default() });
         }
-        let (users, login) = users(properties, listener)?;
+
+        let (users, login) = read_plain_users(properties, listener)?;
         Ok(Self { protocol, users: Some(users), login, kerberos: None })
     }
 
@@ -171,12 +175,12 @@ impl ListenerSettings {
 
 /// The users that may authenticate with PLAIN, and the user as which controllers log in to each other. The latter is
 /// `None` unless the module's `username` and `password` match one of the users.
-fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<String>), ConfigError> {
+fn read_plain_users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<String>), ConfigError> {
     let prefix = format!("listener.name.{}", listener.to_lowercase());
-    let mechanisms = [format!("{prefix}.sasl.enabled.mechanisms"), "sasl.enabled.mechanisms".to_owned()];
-    let enabled = mechanisms.iter().find_map(|key| Some((key, properties.get(key)?)));
-    if !enabled.is_some_and(|(_, names)| names.split(',').any(|name| name.trim() == PLAIN)) {
-        let [listener_key, _] = &mechanisms;
+    let mechanisms = properties.get_for_listener(listener, "sasl.enabled.mechanisms").unwrap_or_default();
+    let has_plain = mechanisms.split(',').any(|name| name.trim() == PLAIN);
+    if !has_plain {
+        let listener_key = format!("{prefix}.sasl.enabled.mechanisms");
         return Err(ConfigError::new(format!(
             "{listener_key} has no {PLAIN}, and there is no {} for Kerberos: set one of them. These controllers can't use \
              another mechanism at their own listener, because SCRAM and OAUTHBEARER would need a running cluster",

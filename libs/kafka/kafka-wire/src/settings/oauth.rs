@@ -16,7 +16,7 @@ const SCOPE: &str = "sasl.oauthbearer.scope";
 
 /// The supported settings. The two claim names are accepted and ignored, because Kafka's clients use them only for
 /// logging.
-pub(super) const KNOWN: [&str; 8] = [
+pub(super) const SUPPORTED_KEYS: [&str; 8] = [
     HANDLER,
     URL,
     URL_ENCODE,
@@ -37,6 +37,7 @@ pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogi
             "{HANDLER} is a Java class that a controller can't load: remove it, and set {URL}"
         )));
     }
+
     let url = setting(URL)?.ok_or_else(|| {
         ConfigError::new(format!("{URL} is missing: set it to the provider's token endpoint, or to file:PATH"))
     })?;
@@ -46,12 +47,12 @@ pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogi
         .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?.to_owned(), Secret::new(value))));
     let source = match url.strip_prefix("file:") {
         Some(path) => TokenSource::File(path.strip_prefix("//").unwrap_or(path).into()),
-        None => TokenSource::Provider(provider(url, module, file)?),
+        None => TokenSource::Provider(read_provider(url, module, file)?),
     };
     Ok(OAuthLogin { source, extensions: extensions.collect() })
 }
 
-fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenProvider, ConfigError> {
+fn read_provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenProvider, ConfigError> {
     let setting = |key: &str| file.get_resolved(key).map_err(ConfigError::new);
     let option = |name: &str| module.options.get(name).map(String::as_str);
     let is_encoded = setting(URL_ENCODE)?.is_some_and(|value| value.eq_ignore_ascii_case("true"));
@@ -63,12 +64,15 @@ fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenP
     };
 
     for (name, value) in module.options.iter().filter(|(name, _)| name.starts_with("ssl.")) {
-        if name != "ssl.truststore.location" && !(name == "ssl.truststore.type" && value.eq_ignore_ascii_case("PEM")) {
+        let is_pem_type = name == "ssl.truststore.type" && value.eq_ignore_ascii_case("PEM");
+        let is_supported = name == "ssl.truststore.location" || is_pem_type;
+        if !is_supported {
             return Err(ConfigError::new(format!(
                 "sasl.jaas.config: {name} is not supported: name a PEM file with the provider's authorities in ssl.truststore.location"
             )));
         }
     }
+
     Ok(TokenProvider {
         url: url.to_owned(),
         client_id: credential(CLIENT_ID, "clientId")?,

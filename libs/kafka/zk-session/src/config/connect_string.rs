@@ -73,6 +73,7 @@ impl FromStr for ConnectString {
             Some(slash) => (&text[..slash], &text[slash..]),
             None => (text, ""),
         };
+
         let servers = servers.split(',').map(str::trim).filter(|server| !server.is_empty());
         let servers: Vec<_> = servers.map(|server| parse_server(text, server)).collect::<Result<_, _>>()?;
         if servers.is_empty() {
@@ -98,6 +99,7 @@ fn refused(text: &str, reason: &str) -> ConfigError {
     ConfigError::new(format!("ZooKeeper connect string \"{text}\": {reason}; expected HOST:PORT[,HOST:PORT][/chroot]"))
 }
 
+/// Parses one `server`. `text` is the whole connect string, for error messages.
 fn parse_server(text: &str, server: &str) -> Result<ServerAddress, ConfigError> {
     let (host, port) = match server.strip_prefix('[') {
         Some(rest) => match rest.split_once(']') {
@@ -116,9 +118,11 @@ fn parse_server(text: &str, server: &str) -> Result<ServerAddress, ConfigError> 
             None => (server, None),
         },
     };
+
     if host.is_empty() {
         return Err(refused(text, "a server has no name"));
     }
+
     let port = match port {
         None => DEFAULT_PORT,
         Some(port) => match port.parse() {

@@ -129,18 +129,19 @@ impl ZkSettings {
             keys.required("zookeeper.connect", "HOST:PORT[,HOST:PORT][/chroot] of the brokers' ZooKeeper")?.parse()?;
         let session_timeout = keys.millis("zookeeper.session.timeout.ms")?.unwrap_or(SESSION_TIMEOUT_DEFAULT);
         let connection_timeout = keys.millis("zookeeper.connection.timeout.ms")?.unwrap_or(session_timeout);
-        let credentials = |key| keys.text(key)?.map(|file| read_credentials(key, Path::new(file), read)).transpose();
+        let credentials = |key| keys.value(key)?.map(|file| read_credentials(key, Path::new(file), read)).transpose();
         let client = ZkClientConfig {
             session_timeout,
             connection_timeout,
             sasl: credentials("zookeeper.auth.sasl.file")?,
             digest: credentials("zookeeper.auth.digest.file")?,
-            tls: tls(&keys)?,
+            tls: parse_tls(&keys)?,
             ..ZkClientConfig::new(connect)
         };
 
         let secure_acls = keys.flag("zookeeper.set.acl")?.unwrap_or(false);
-        if secure_acls && client.sasl.is_none() && client.tls.as_ref().is_none_or(|tls| tls.keystore.is_none()) {
+        let has_identity = client.sasl.is_some() || client.tls.as_ref().is_some_and(|tls| tls.keystore.is_some());
+        if secure_acls && !has_identity {
             return Err(ConfigError::new(
                 "zookeeper.set.acl=true needs an identity to give the nodes to: configure SASL \
                  (zookeeper.auth.sasl.file) or TLS client authentication (zookeeper.ssl.client.enable=true and \
@@ -153,8 +154,8 @@ impl ZkSettings {
             max_in_flight: keys.at_least("zookeeper.max.in.flight.requests", 1)?.unwrap_or(MAX_IN_FLIGHT_DEFAULT),
             migration_enable: keys.flag("zookeeper.metadata.migration.enable")?,
             delete_topics: keys.flag("delete.topic.enable")?.unwrap_or(true),
-            password_encoder: password_encoder(&keys)?,
-            notes: notes(&keys)?,
+            password_encoder: parse_password_encoder(&keys)?,
+            notes: collect_notes(&keys)?,
         })
     }
 }
@@ -169,18 +170,18 @@ struct SettingsReader<'a>(&'a Properties);
 
 impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is absent or empty.
-    fn text(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
+    fn value(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
         self.0.get_resolved(key)
     }
 
     fn required(&self, key: &str, what: &str) -> Result<&'a str, ConfigError> {
-        self.text_or_typo_error(key)?.ok_or_else(|| ConfigError::new(format!("{key} is missing: set it to {what}")))
+        self.value_or_typo_error(key)?.ok_or_else(|| ConfigError::new(format!("{key} is missing: set it to {what}")))
     }
 
-    /// As [`Self::text`], but fails if the key is missing and a similar, probably misspelt one exists.
-    fn text_or_typo_error(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
+    /// As [`Self::value`], but fails if the key is missing and a similar, probably misspelt one exists.
+    fn value_or_typo_error(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
         let is_similar = |other: &&str| matches!(strsim::damerau_levenshtein(key, other), 1 | 2);
-        match (self.text(key)?, self.0.keys().find(is_similar)) {
+        match (self.value(key)?, self.0.keys().find(is_similar)) {
             (None, Some(similar)) => {
                 Err(ConfigError::new(format!("{key} is missing, and the file has {similar}, which looks misspelt")))
             }
@@ -190,7 +191,7 @@ impl<'a> SettingsReader<'a> {
 
     fn number<N: FromStr>(&self, key: &str) -> Result<Option<N>, ConfigError> {
         let number = |text: &str| text.parse().map_err(|_| ConfigError::new(format!("{key} is not a number in range")));
-        self.text(key)?.map(number).transpose()
+        self.value(key)?.map(number).transpose()
     }
 
     fn at_least(&self, key: &str, least: u32) -> Result<Option<u32>, ConfigError> {
@@ -212,7 +213,7 @@ impl<'a> SettingsReader<'a> {
     }
 
     fn flag(&self, key: &str) -> Result<Option<bool>, ConfigError> {
-        match self.text(key)?.map(str::to_ascii_lowercase).as_deref() {
+        match self.value(key)?.map(str::to_ascii_lowercase).as_deref() {
             None => Ok(None),
             Some("true") => Ok(Some(true)),
             Some("false") => Ok(Some(false)),
@@ -234,6 +235,7 @@ fn read_credentials(
              keytab, see docs/guides/kerberos.md",
         ));
     }
+
     let properties = Properties::parse(&text).map_err(|error| in_file(&error.to_string()))?;
     let field = |name: &str| match properties.get(name) {
         Some(value) if !value.is_empty() => Ok(value.to_owned()),
@@ -242,7 +244,7 @@ fn read_credentials(
     Ok(ZkCredentials { user: field("username")?, password: Secret::new(field("password")?) })
 }
 
-fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
+fn parse_tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
     if !keys.flag("zookeeper.ssl.client.enable")?.unwrap_or(false) {
         return Ok(None);
     }
@@ -259,7 +261,7 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
         }
     }
     for key in ["zookeeper.ssl.protocol", "zookeeper.ssl.enabled.protocols"] {
-        let versions = keys.text(key)?.unwrap_or("TLSv1.2");
+        let versions = keys.value(key)?.unwrap_or("TLSv1.2");
         if !versions.split(',').any(|version| matches!(version.trim(), "TLS" | "TLSv1.2" | "TLSv1.3")) {
             return Err(ConfigError::new(format!("{key}: only TLSv1.2 and TLSv1.3 are supported")));
         }
@@ -290,10 +292,10 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
 /// are refused with the commands that convert them, in which `export` is the flag for `openssl pkcs12`.
 fn pem_store(keys: &SettingsReader<'_>, store: &str, export: &str) -> Result<Option<PathBuf>, ConfigError> {
     let key = format!("zookeeper.ssl.{store}.location");
-    let Some(location) = keys.text(&key)? else { return Ok(None) };
+    let Some(location) = keys.value(&key)? else { return Ok(None) };
     let file = PathBuf::from(location);
     let suffix = file.extension().and_then(|suffix| suffix.to_str()).unwrap_or_default().to_ascii_lowercase();
-    let declared = keys.text(&format!("zookeeper.ssl.{store}.type"))?.map(str::to_ascii_uppercase);
+    let declared = keys.value(&format!("zookeeper.ssl.{store}.type"))?.map(str::to_ascii_uppercase);
     let kind = match (declared.as_deref(), suffix.as_str()) {
         (Some(kind), _) => kind.to_owned(),
         (None, "jks") => "JKS".to_owned(),
@@ -301,6 +303,7 @@ fn pem_store(keys: &SettingsReader<'_>, store: &str, export: &str) -> Result<Opt
         (None, "bcfks") => "BCFKS".to_owned(),
         (None, _) => "PEM".to_owned(),
     };
+
     let to_pem = |from: &str| format!("openssl pkcs12 -in {from} {export} -out {store}.pem");
     let command = match kind.as_str() {
         "PEM" => return Ok(Some(file)),
@@ -313,12 +316,12 @@ fn pem_store(keys: &SettingsReader<'_>, store: &str, export: &str) -> Result<Opt
     Err(ConfigError::new(format!("{key} is a {kind} store, which can't be read here: convert to PEM with `{command}`")))
 }
 
-fn password_encoder(keys: &SettingsReader<'_>) -> Result<Option<PasswordEncoderSettings>, ConfigError> {
-    let secret = |key| Ok::<_, ConfigError>(keys.text_or_typo_error(key)?.map(Secret::new));
+fn parse_password_encoder(keys: &SettingsReader<'_>) -> Result<Option<PasswordEncoderSettings>, ConfigError> {
+    let secret = |key| Ok::<_, ConfigError>(keys.value_or_typo_error(key)?.map(Secret::new));
     let Some(current) = secret(ENCODER_SECRET)? else { return Ok(None) };
     let encoding = PasswordEncoding::new(
-        keys.text("password.encoder.keyfactory.algorithm")?,
-        keys.text("password.encoder.cipher.algorithm")?,
+        keys.value("password.encoder.keyfactory.algorithm")?,
+        keys.value("password.encoder.cipher.algorithm")?,
         keys.at_least("password.encoder.key.length", 8)?,
         keys.at_least("password.encoder.iterations", 1024)?,
     )
@@ -340,7 +343,8 @@ fn describe_unknown(key: &str) -> String {
     }
 }
 
-fn notes(keys: &SettingsReader<'_>) -> Result<Vec<String>, ConfigError> {
+/// Notes for the operator about keys that are unknown or have no effect.
+fn collect_notes(keys: &SettingsReader<'_>) -> Result<Vec<String>, ConfigError> {
     let mut notes = Vec::new();
     for key in keys.0.keys().filter(|key| key.starts_with("zookeeper.") && !KNOWN_KEYS.contains(key)) {
         match IGNORED_KEYS.iter().find(|(ignored, _)| *ignored == key) {
@@ -348,21 +352,23 @@ fn notes(keys: &SettingsReader<'_>) -> Result<Vec<String>, ConfigError> {
             None => notes.push(describe_unknown(key)),
         }
     }
-    let secret = keys.text(ENCODER_SECRET)?.is_some();
+
+    let has_secret = keys.value(ENCODER_SECRET)?.is_some();
     for key in keys.0.keys().filter(|key| key.starts_with("password.encoder.") && *key != ENCODER_SECRET) {
         if !ENCODER_KEYS.contains(&key) {
             notes.push(describe_unknown(key));
-        } else if !secret {
+        } else if !has_secret {
             notes.push(format!("{key} has no effect: {ENCODER_SECRET} is not set"));
         }
     }
-    if let Some(socket) = keys.text("zookeeper.clientCnxnSocket")?
+
+    if let Some(socket) = keys.value("zookeeper.clientCnxnSocket")?
         && socket != NETTY_SOCKET
         && keys.flag("zookeeper.ssl.client.enable")?.unwrap_or(false)
     {
         notes.push(format!("zookeeper.clientCnxnSocket is not {NETTY_SOCKET}: Kafka's own client won't speak TLS"));
     }
-    if keys.text("zookeeper.ssl.keystore.location")?.is_some()
+    if keys.value("zookeeper.ssl.keystore.location")?.is_some()
         && !keys.flag("zookeeper.ssl.client.enable")?.unwrap_or(false)
     {
         notes.push("zookeeper.ssl.keystore.location has no effect: zookeeper.ssl.client.enable is not true".to_owned());

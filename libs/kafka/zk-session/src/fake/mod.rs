@@ -105,7 +105,7 @@ impl FakeZooKeeper {
     /// never ends.
     pub fn holding(backup: &ZkBackup) -> Self {
         let zookeeper = Self::new();
-        zookeeper.lock().tree.hold(&backup.znodes);
+        zookeeper.lock().tree.load_backup(&backup.znodes);
         zookeeper
     }
 
@@ -254,7 +254,7 @@ impl FakeZooKeeper {
 
     /// One node, as [`Self::dump`] shows it.
     pub fn node(&self, path: &str) -> Option<FakeNode> {
-        self.lock().tree.get(path).map(shown)
+        self.lock().tree.get(path).map(to_fake_node)
     }
 
     /// How many multis were processed so far, including failed ones.
@@ -268,7 +268,7 @@ impl FakeZooKeeper {
     }
 }
 
-fn shown(node: &tree::TreeNode) -> FakeNode {
+fn to_fake_node(node: &tree::TreeNode) -> FakeNode {
     FakeNode { data: node.data.clone(), stat: node.stat(), acl: node.acl.clone() }
 }
 

@@ -7,7 +7,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::session::FakeSession;
 use super::tree::{NodeTree, RequestSender, TreeChange, split};
-use super::{AppliedMulti, FakeNode, InjectedFault, REQUEST_SIZE_LIMIT, shown};
+use super::{AppliedMulti, FakeNode, InjectedFault, REQUEST_SIZE_LIMIT, to_fake_node};
 use crate::{OpResult, SessionId, SessionState, WatchEvent, ZkError, ZkOp};
 
 /// Processes a request and sends its answer. It is called when the request reaches the front of the queue.
@@ -17,17 +17,17 @@ pub(super) type RequestJob = Box<dyn FnOnce(&mut FakeServer, &RequestSender) + S
 pub(super) struct PendingJob {
     pub(super) job: RequestJob,
     /// Drops the channel for the answer, because the connection is lost.
-    pub(super) silence: Box<dyn FnOnce() + Send>,
+    pub(super) drop_answer: Box<dyn FnOnce() + Send>,
 }
 
 struct QueuedJob {
     job: RequestJob,
-    /// See [`PendingJob::silence`]. It is `None` once it has been called.
-    silence: Option<Box<dyn FnOnce() + Send>>,
+    /// See [`PendingJob::drop_answer`]. It is `None` once it has been called.
+    drop_answer: Option<Box<dyn FnOnce() + Send>>,
 }
 
 struct ServerSession {
-    actor: RequestSender,
+    sender: RequestSender,
     /// `Some` while requests are held.
     held: Option<VecDeque<QueuedJob>>,
     connection: Option<SessionConnection>,
@@ -126,7 +126,7 @@ impl FakeServer {
         self.tree.allocate_zxid();
         let id = self.last_session;
         let session = ServerSession {
-            actor: RequestSender { session: id, identities: identities.to_vec(), superuser },
+            sender: RequestSender { session: id, identities: identities.to_vec(), superuser },
             held: None,
             connection: None,
             lingers: false,
@@ -169,22 +169,22 @@ impl FakeServer {
     /// Accepts a request from a connection. Its future resolves to the answer, or to a lost connection.
     pub(super) fn submit(&mut self, id: i64, generation: u64, size: usize, is_multi: bool, request: PendingJob) {
         if !self.is_connected(id, generation) {
-            (request.silence)();
+            (request.drop_answer)();
             return;
         }
         let fault = self.faults.count_request(is_multi);
         if size > self.request_size_limit || fault == Some(InjectedFault::DropRequest) {
             self.cut(id, SessionState::Lost);
-            (request.silence)();
+            (request.drop_answer)();
             return;
         }
-        let PendingJob { job, silence } = request;
+        let PendingJob { job, drop_answer } = request;
         if fault == Some(InjectedFault::LoseReply) {
             self.cut(id, SessionState::Lost);
-            silence();
-            self.enqueue(id, QueuedJob { job, silence: None });
+            drop_answer();
+            self.enqueue(id, QueuedJob { job, drop_answer: None });
         } else {
-            self.enqueue(id, QueuedJob { job, silence: Some(silence) });
+            self.enqueue(id, QueuedJob { job, drop_answer: Some(drop_answer) });
         }
     }
 
@@ -197,12 +197,12 @@ impl FakeServer {
     }
 
     fn carry_out(&mut self, id: i64, request: QueuedJob) {
-        let Some(actor) = self.sessions.get(&id).map(|session| session.actor.clone()) else { return };
-        (request.job)(self, &actor);
+        let Some(sender) = self.sessions.get(&id).map(|session| session.sender.clone()) else { return };
+        (request.job)(self, &sender);
     }
 
-    pub(super) fn multi(&mut self, actor: &RequestSender, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
-        let outcome = match self.tree.multi(actor, &ops) {
+    pub(super) fn multi(&mut self, sender: &RequestSender, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
+        let outcome = match self.tree.multi(sender, &ops) {
             Ok((results, changes)) => {
                 self.fire(&changes);
                 Ok(results)
@@ -212,7 +212,7 @@ impl FakeServer {
                 Err(ZkError::definite_op(code, index, path))
             }
         };
-        let session = (actor.session != 0).then_some(SessionId(actor.session));
+        let session = (sender.session != 0).then_some(SessionId(sender.session));
         self.history.push(AppliedMulti { session, ops, outcome: outcome.clone() });
         outcome
     }
@@ -283,23 +283,23 @@ impl FakeServer {
             is_connected
         });
         for request in session.held.iter_mut().flatten() {
-            if let Some(silence) = request.silence.take() {
-                silence();
+            if let Some(drop_answer) = request.drop_answer.take() {
+                drop_answer();
             }
         }
         self.watchers.retain(|watcher| (watcher.session, watcher.generation) != (id, connection.generation));
     }
 
     /// Closes the session at the client's request, after its earlier requests.
-    pub(super) fn close(&mut self, id: i64, generation: u64, goodbye: PendingJob) {
+    pub(super) fn close(&mut self, id: i64, generation: u64, close_request: PendingJob) {
         if !self.is_connected(id, generation) {
-            (goodbye.silence)();
+            (close_request.drop_answer)();
             return;
         }
         if let Some(session) = self.sessions.get_mut(&id) {
             session.closing = true;
         }
-        self.enqueue(id, QueuedJob { job: goodbye.job, silence: Some(goodbye.silence) });
+        self.enqueue(id, QueuedJob { job: close_request.job, drop_answer: Some(close_request.drop_answer) });
     }
 
     /// Removes the session and its ephemeral nodes; requests that are still held are lost.
@@ -339,8 +339,8 @@ impl FakeServer {
         let held = self.sessions.get_mut(&id.0).and_then(|session| session.held.as_mut());
         let Some(held) = held else { return };
         for request in held.split_off(received.min(held.len())) {
-            if let Some(silence) = request.silence {
-                silence();
+            if let Some(drop_answer) = request.drop_answer {
+                drop_answer();
             }
         }
     }
@@ -374,7 +374,7 @@ impl FakeServer {
         self.tree
             .iter()
             .filter(|(path, _)| *path != "/" && !is_internal(path))
-            .map(|(path, node)| (path.clone(), shown(node)))
+            .map(|(path, node)| (path.clone(), to_fake_node(node)))
             .collect()
     }
 }

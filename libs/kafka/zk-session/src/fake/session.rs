@@ -24,7 +24,7 @@ pub(super) struct FakeSession {
     id: i64,
     generation: u64,
     chroot: String,
-    /// It leaves `Connected` when the server cuts the connection or when we close it, whichever comes first.
+    /// The state leaves `Connected` when the server cuts the connection or when we close it, whichever comes first.
     state: watch::Sender<SessionState>,
 }
 
@@ -67,8 +67,9 @@ impl FakeSession {
         Box::pin(async move { answered.await.unwrap_or_else(|_| Err(refusal(&state))) })
     }
 
-    /// Refuses new requests, and queues `goodbye`, which ends the session after the requests that were already issued.
-    fn close_with(&self, goodbye: PendingJob) {
+    /// Refuses new requests, and queues `close_request`, which ends the session after the requests that were
+    /// already issued.
+    fn close_with(&self, close_request: PendingJob) {
         let was_connected = self.state.send_if_modified(|state| {
             let connected = *state == SessionState::Connected;
             if connected {
@@ -77,9 +78,9 @@ impl FakeSession {
             connected
         });
         if was_connected {
-            lock(&self.server).close(self.id, self.generation, goodbye);
+            lock(&self.server).close(self.id, self.generation, close_request);
         } else {
-            (goodbye.silence)();
+            (close_request.drop_answer)();
         }
     }
 
@@ -95,12 +96,12 @@ impl FakeSession {
         let path = path.to_owned();
         // The request's header, the path's length and the watch flag add roughly 16 bytes.
         let size = absolute.len() + 16;
-        self.submit(size, false, move |server, actor| {
-            request(server, actor, &absolute).map_err(|code| ZkError::definite(code, path))
+        self.submit(size, false, move |server, sender| {
+            request(server, sender, &absolute).map_err(|code| ZkError::definite(code, path))
         })
     }
 
-    fn watched<T: Send + 'static>(
+    fn read_and_watch<T: Send + 'static>(
         &self,
         path: &str,
         kind: WatchKind,
@@ -108,8 +109,8 @@ impl FakeSession {
     ) -> ZkFuture<(T, WatchFuture)> {
         let id = self.id;
         let generation = self.generation;
-        self.request_node(path, move |server, actor, path| {
-            let found = read(server, actor, path)?;
+        self.request_node(path, move |server, sender, path| {
+            let found = read(server, sender, path)?;
             let fired = server.watch(id, generation, path, kind);
             let watch: WatchFuture = Box::pin(async move { fired.await.unwrap_or(WatchEvent::Ended) });
             Ok((found, watch))
@@ -123,28 +124,29 @@ fn prepare_request<T: Send + 'static>(
 ) -> (PendingJob, oneshot::Receiver<T>) {
     let (answer, answered) = oneshot::channel();
     let to_answer = Arc::new(Mutex::new(Some(answer)));
-    let to_silence = Arc::clone(&to_answer);
+    let to_drop = Arc::clone(&to_answer);
     let take = |slot: &Mutex<Option<oneshot::Sender<T>>>| slot.lock().take();
-    let job = move |server: &mut FakeServer, actor: &RequestSender| {
+    let job = move |server: &mut FakeServer, sender: &RequestSender| {
         // Take the channel before the request is processed, because closing a session cuts its own connection.
         let answer = take(&to_answer);
-        let outcome = request(server, actor);
+        let outcome = request(server, sender);
         if let Some(answer) = answer {
             // The receiver may be gone.
             _ = answer.send(outcome);
         }
     };
-    (PendingJob { job: Box::new(job), silence: Box::new(move || drop(take(&to_silence))) }, answered)
+    (PendingJob { job: Box::new(job), drop_answer: Box::new(move || drop(take(&to_drop))) }, answered)
 }
 
 /// The request that closes the session, and a receiver for its confirmation.
-fn goodbye() -> (PendingJob, oneshot::Receiver<()>) {
-    prepare_request(|server, actor| {
-        server.cut(actor.session, SessionState::Closed);
-        server.end(actor.session);
+fn prepare_close() -> (PendingJob, oneshot::Receiver<()>) {
+    prepare_request(|server, sender| {
+        server.cut(sender.session, SessionState::Closed);
+        server.end(sender.session);
     })
 }
 
+/// The error for a request that gets no answer, because its connection has ended in this `state`.
 fn refusal(state: &watch::Sender<SessionState>) -> ZkError {
     let cause = match *state.borrow() {
         SessionState::Connected | SessionState::Lost => UnknownCause::ConnectionLost,
@@ -197,11 +199,12 @@ impl ZkSession for FakeSession {
         if let Some((index, code, path)) = refused {
             return Box::pin(ready(Err(ZkError::definite_op(code, index, path))));
         }
+
         let size = MULTI_FRAME_OVERHEAD + ops.iter().map(|op| op.wire_size(self.chroot.len())).sum::<usize>();
         let ops: Vec<_> = ops.into_iter().map(|op| with_chroot(op, |path| self.absolute(path))).collect();
         let chroot = self.chroot.clone();
-        self.submit(size, true, move |server, actor| {
-            let mut outcome = server.multi(actor, ops);
+        self.submit(size, true, move |server, sender| {
+            let mut outcome = server.multi(sender, ops);
             match &mut outcome {
                 Ok(results) => {
                     for result in results {
@@ -229,6 +232,7 @@ impl ZkSession for FakeSession {
             };
             return Box::pin(ready(answer));
         }
+
         let reads: Vec<_> = reads
             .into_iter()
             .map(|read| match read {
@@ -238,17 +242,17 @@ impl ZkSession for FakeSession {
             .collect();
         // Each read has a header (9 bytes), the path's length (4), the path, and the watch flag (1).
         let size = MULTI_FRAME_OVERHEAD + reads.iter().map(|read| 9 + 4 + read.path().len() + 1).sum::<usize>();
-        self.submit(size, false, move |server, actor| {
-            Ok(reads.iter().map(|read| server.tree.read(actor, read)).collect())
+        self.submit(size, false, move |server, sender| {
+            Ok(reads.iter().map(|read| server.tree.read(sender, read)).collect())
         })
     }
 
     fn get_data(&self, path: &str) -> ZkFuture<NodeData> {
-        self.request_node(path, |server, actor, path| server.tree.read_data(actor, path))
+        self.request_node(path, |server, sender, path| server.tree.read_data(sender, path))
     }
 
     fn get_children(&self, path: &str) -> ZkFuture<ChildList> {
-        self.request_node(path, |server, actor, path| server.tree.read_children(actor, path))
+        self.request_node(path, |server, sender, path| server.tree.read_children(sender, path))
     }
 
     fn exists(&self, path: &str) -> ZkFuture<Option<Stat>> {
@@ -256,7 +260,7 @@ impl ZkSession for FakeSession {
     }
 
     fn get_acl(&self, path: &str) -> ZkFuture<(ZkAcl, Stat)> {
-        self.request_node(path, |server, actor, path| server.tree.read_acl(actor, path))
+        self.request_node(path, |server, sender, path| server.tree.read_acl(sender, path))
     }
 
     fn sync(&self, path: &str) -> ZkFuture<()> {
@@ -264,15 +268,15 @@ impl ZkSession for FakeSession {
     }
 
     fn watch_data(&self, path: &str) -> ZkFuture<(NodeData, WatchFuture)> {
-        self.watched(path, WatchKind::Node, |server, actor, path| server.tree.read_data(actor, path))
+        self.read_and_watch(path, WatchKind::Node, |server, sender, path| server.tree.read_data(sender, path))
     }
 
     fn watch_children(&self, path: &str) -> ZkFuture<(ChildList, WatchFuture)> {
-        self.watched(path, WatchKind::Children, |server, actor, path| server.tree.read_children(actor, path))
+        self.read_and_watch(path, WatchKind::Children, |server, sender, path| server.tree.read_children(sender, path))
     }
 
     fn watch_exists(&self, path: &str) -> ZkFuture<(Option<Stat>, WatchFuture)> {
-        self.watched(path, WatchKind::Node, |server, _, path| {
+        self.read_and_watch(path, WatchKind::Node, |server, _, path| {
             Ok(server.tree.get(path).map(super::tree::TreeNode::stat))
         })
     }
@@ -307,8 +311,8 @@ impl ZkSession for FakeSession {
     }
 
     fn close(&self) -> ZkFuture<()> {
-        let (goodbye, confirmed) = goodbye();
-        self.close_with(goodbye);
+        let (close_request, confirmed) = prepare_close();
+        self.close_with(close_request);
         Box::pin(async move {
             confirmed
                 .await
@@ -320,6 +324,6 @@ impl ZkSession for FakeSession {
 /// A client that is dropped without being closed still ends its session, in the background.
 impl Drop for FakeSession {
     fn drop(&mut self) {
-        self.close_with(goodbye().0);
+        self.close_with(prepare_close().0);
     }
 }

@@ -72,12 +72,13 @@ impl TreeNode {
         NodeData { data: self.data.clone(), stat: self.stat() }
     }
 
-    fn allows(&self, actor: &RequestSender, wanted: ZkPermissions) -> bool {
+    /// Whether the node's access list gives the sender at least one of the `wanted` permissions.
+    fn allows(&self, sender: &RequestSender, wanted: ZkPermissions) -> bool {
         let matches = |entry: &ZkAclEntry| {
             (entry.scheme == "world" && entry.id == "anyone")
-                || actor.identities.iter().any(|(scheme, id)| entry.scheme == *scheme && entry.id == *id)
+                || sender.identities.iter().any(|(scheme, id)| entry.scheme == *scheme && entry.id == *id)
         };
-        actor.superuser
+        sender.superuser
             || self.acl.entries().iter().any(|entry| entry.permissions.bits() & wanted.bits() != 0 && matches(entry))
     }
 }
@@ -109,9 +110,9 @@ impl NodeTree {
     /// A new server's tree: the root and ZooKeeper's own nodes.
     pub(super) fn new() -> Self {
         let mut tree = Self { nodes: BTreeMap::new(), zxid: 0, now_ms: 0 };
-        tree.nodes.insert("/".to_owned(), tree.node(Bytes::new(), ZkAcl::world_all(), 0));
+        tree.nodes.insert("/".to_owned(), tree.new_node(Bytes::new(), ZkAcl::world_all(), 0));
         for path in ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"] {
-            let node = tree.node(Bytes::new(), ZkAcl::world_all(), 0);
+            let node = tree.new_node(Bytes::new(), ZkAcl::world_all(), 0);
             tree.attach(path, node);
         }
         tree
@@ -141,24 +142,24 @@ impl NodeTree {
     }
 
     /// Adds the nodes of a backup.
-    pub(super) fn hold(&mut self, znodes: &BTreeMap<String, BackupZnode>) {
-        for (path, kept) in znodes {
-            self.zxid = self.zxid.max(kept.czxid.unwrap_or_default());
-            let owner = if kept.ephemeral { BACKUP_OWNER } else { 0 };
-            let mut node = self.node(kept.data.clone(), kept.acl.clone(), owner);
-            node.version = kept.version.into();
-            node.czxid = kept.czxid.unwrap_or(node.czxid);
+    pub(super) fn load_backup(&mut self, znodes: &BTreeMap<String, BackupZnode>) {
+        for (path, saved) in znodes {
+            self.zxid = self.zxid.max(saved.czxid.unwrap_or_default());
+            let owner = if saved.ephemeral { BACKUP_OWNER } else { 0 };
+            let mut node = self.new_node(saved.data.clone(), saved.acl.clone(), owner);
+            node.version = saved.version.into();
+            node.czxid = saved.czxid.unwrap_or(node.czxid);
             self.attach(path, node);
         }
-        for (path, kept) in znodes {
+        for (path, saved) in znodes {
             if let Some(node) = self.nodes.get_mut(path) {
                 // This inverts `cversion = 2 * creates - num_children` in `TreeNode::stat`.
-                node.creates = kept.cversion.wrapping_add(node.stat().num_children) / 2;
+                node.creates = saved.cversion.wrapping_add(node.stat().num_children) / 2;
             }
         }
     }
 
-    fn node(&self, data: Bytes, acl: ZkAcl, ephemeral_owner: i64) -> TreeNode {
+    fn new_node(&self, data: Bytes, acl: ZkAcl, ephemeral_owner: i64) -> TreeNode {
         TreeNode {
             data,
             acl,
@@ -195,7 +196,7 @@ impl NodeTree {
     /// One transaction: all ops or none. A failed one uses up a zxid too, as in ZooKeeper.
     pub(super) fn multi(
         &mut self,
-        actor: &RequestSender,
+        sender: &RequestSender,
         ops: &[ZkOp],
     ) -> Result<(Vec<OpResult>, Vec<TreeChange>), (usize, ZkCode)> {
         self.allocate_zxid();
@@ -203,7 +204,7 @@ impl NodeTree {
         let mut changes = Vec::new();
         let mut undo = Vec::new();
         for (index, op) in ops.iter().enumerate() {
-            match self.apply(actor, op, &mut changes, &mut undo) {
+            match self.apply(sender, op, &mut changes, &mut undo) {
                 Ok(result) => results.push(result),
                 Err(code) => {
                     self.roll_back(undo);
@@ -216,7 +217,7 @@ impl NodeTree {
 
     fn apply(
         &mut self,
-        actor: &RequestSender,
+        sender: &RequestSender,
         op: &ZkOp,
         changes: &mut Vec<TreeChange>,
         undo: &mut Vec<UndoStep>,
@@ -226,11 +227,11 @@ impl NodeTree {
         }
         match op {
             ZkOp::Check { path, version } => {
-                self.check_node(actor, path, ZkPermissions::READ, Some(*version))?;
+                self.check_node(sender, path, ZkPermissions::READ, Some(*version))?;
                 Ok(OpResult::Check)
             }
             ZkOp::Create { path, data, acl, mode } => {
-                let path = self.create(actor, path, data, acl, *mode)?;
+                let path = self.create(sender, path, data, acl, *mode)?;
                 undo.push(UndoStep::Create { path: path.clone() });
                 changes.push(TreeChange::Created(path.clone()));
                 Ok(OpResult::Create { path })
@@ -238,7 +239,7 @@ impl NodeTree {
             ZkOp::SetData { path, data, version } => {
                 let zxid = self.zxid;
                 let now_ms = self.now_ms;
-                let node = self.check_node(actor, path, ZkPermissions::WRITE, *version)?;
+                let node = self.check_node(sender, path, ZkPermissions::WRITE, *version)?;
                 undo.push(UndoStep::SetData { path: path.clone(), before: Box::new(copy_without_children(node)) });
                 node.data = data.clone();
                 node.version = node.version.next();
@@ -250,7 +251,7 @@ impl NodeTree {
             }
             ZkOp::Delete { path, version } => {
                 let (parent, _) = split(path).ok_or(ZkCode::BadArguments)?;
-                let allowed = self.nodes.get(parent).ok_or(ZkCode::NoNode)?.allows(actor, ZkPermissions::DELETE);
+                let allowed = self.nodes.get(parent).ok_or(ZkCode::NoNode)?.allows(sender, ZkPermissions::DELETE);
                 let node = self.nodes.get(path).ok_or(ZkCode::NoNode)?;
                 if !allowed {
                     return Err(ZkCode::NoAuth);
@@ -270,17 +271,17 @@ impl NodeTree {
         }
     }
 
-    /// Returns a node after checking, in this order, that it exists, that the actor has the permission, and that the
+    /// Returns a node after checking, in this order, that it exists, that the sender has the permission, and that the
     /// version matches.
     fn check_node(
         &mut self,
-        actor: &RequestSender,
+        sender: &RequestSender,
         path: &str,
         wanted: ZkPermissions,
         version: Option<ZkVersion>,
     ) -> Result<&mut TreeNode, ZkCode> {
         let node = self.nodes.get_mut(path).ok_or(ZkCode::NoNode)?;
-        if !node.allows(actor, wanted) {
+        if !node.allows(sender, wanted) {
             return Err(ZkCode::NoAuth);
         }
         if version.is_some_and(|version| version != node.version) {
@@ -291,13 +292,13 @@ impl NodeTree {
 
     fn create(
         &mut self,
-        actor: &RequestSender,
+        sender: &RequestSender,
         path: &str,
         data: &Bytes,
         acl: &ZkAcl,
         mode: CreateMode,
     ) -> Result<String, ZkCode> {
-        let acl = resolved(acl, actor)?;
+        let acl = resolve_acl(acl, sender)?;
         let sequential = matches!(mode, CreateMode::PersistentSequential | CreateMode::EphemeralSequential);
         if path == "/" && !sequential {
             return Err(ZkCode::NodeExists);
@@ -308,7 +309,7 @@ impl NodeTree {
             Some((parent, _)) => parent,
         };
         let parent = self.nodes.get(parent).ok_or(ZkCode::NoNode)?;
-        if !parent.allows(actor, ZkPermissions::CREATE) {
+        if !parent.allows(sender, ZkPermissions::CREATE) {
             return Err(ZkCode::NoAuth);
         }
         let parent_is_ephemeral = parent.ephemeral_owner != 0;
@@ -321,8 +322,8 @@ impl NodeTree {
         }
 
         let ephemeral = matches!(mode, CreateMode::Ephemeral | CreateMode::EphemeralSequential);
-        let owner = if ephemeral { actor.session } else { 0 };
-        let node = self.node(data.clone(), acl, owner);
+        let owner = if ephemeral { sender.session } else { 0 };
+        let node = self.new_node(data.clone(), acl, owner);
         self.attach(&path, node);
         Ok(path)
     }
@@ -371,39 +372,39 @@ impl NodeTree {
         owned.into_iter().map(TreeChange::Deleted).collect()
     }
 
-    fn readable(&self, actor: &RequestSender, path: &str) -> Result<&TreeNode, ZkCode> {
+    fn readable(&self, sender: &RequestSender, path: &str) -> Result<&TreeNode, ZkCode> {
         if !check::is_path(path) {
             return Err(ZkCode::BadArguments);
         }
         let node = self.nodes.get(path).ok_or(ZkCode::NoNode)?;
-        if !node.allows(actor, ZkPermissions::READ) {
+        if !node.allows(sender, ZkPermissions::READ) {
             return Err(ZkCode::NoAuth);
         }
         Ok(node)
     }
 
-    pub(super) fn read_data(&self, actor: &RequestSender, path: &str) -> Result<NodeData, ZkCode> {
-        self.readable(actor, path).map(TreeNode::node_data)
+    pub(super) fn read_data(&self, sender: &RequestSender, path: &str) -> Result<NodeData, ZkCode> {
+        self.readable(sender, path).map(TreeNode::node_data)
     }
 
-    pub(super) fn read_children(&self, actor: &RequestSender, path: &str) -> Result<ChildList, ZkCode> {
-        let node = self.readable(actor, path)?;
+    pub(super) fn read_children(&self, sender: &RequestSender, path: &str) -> Result<ChildList, ZkCode> {
+        let node = self.readable(sender, path)?;
         Ok(ChildList { names: node.children.iter().cloned().collect(), stat: node.stat() })
     }
 
-    pub(super) fn read_acl(&self, actor: &RequestSender, path: &str) -> Result<(ZkAcl, Stat), ZkCode> {
+    pub(super) fn read_acl(&self, sender: &RequestSender, path: &str) -> Result<(ZkAcl, Stat), ZkCode> {
         let node = self.nodes.get(path).ok_or(ZkCode::NoNode)?;
-        if !node.allows(actor, ZkPermissions::READ | ZkPermissions::ADMIN) {
+        if !node.allows(sender, ZkPermissions::READ | ZkPermissions::ADMIN) {
             return Err(ZkCode::NoAuth);
         }
         Ok((node.acl.clone(), node.stat()))
     }
 
-    pub(super) fn read(&self, actor: &RequestSender, read: &ZkRead) -> ReadOutcome {
+    pub(super) fn read(&self, sender: &RequestSender, read: &ZkRead) -> ReadOutcome {
         let outcome = match read {
-            ZkRead::Data(path) => self.read_data(actor, path).map(ReadOutcome::Data),
+            ZkRead::Data(path) => self.read_data(sender, path).map(ReadOutcome::Data),
             ZkRead::Children(path) => {
-                self.read_children(actor, path).map(|children| ReadOutcome::Children(children.names))
+                self.read_children(sender, path).map(|children| ReadOutcome::Children(children.names))
             }
         };
         outcome.unwrap_or_else(ReadOutcome::Failed)
@@ -427,15 +428,15 @@ fn copy_without_children(node: &TreeNode) -> TreeNode {
 }
 
 /// The list as ZooKeeper stores it: `auth` is replaced by the creator's identities (`PrepRequestProcessor.fixupACL`).
-fn resolved(acl: &ZkAcl, actor: &RequestSender) -> Result<ZkAcl, ZkCode> {
+fn resolve_acl(acl: &ZkAcl, sender: &RequestSender) -> Result<ZkAcl, ZkCode> {
     let mut entries = Vec::with_capacity(acl.entries().len());
     for entry in acl.entries() {
         match entry.scheme.as_ref() {
             "auth" => {
-                if actor.identities.is_empty() {
+                if sender.identities.is_empty() {
                     return Err(ZkCode::InvalidAcl);
                 }
-                entries.extend(actor.identities.iter().map(|(scheme, id)| ZkAclEntry {
+                entries.extend(sender.identities.iter().map(|(scheme, id)| ZkAclEntry {
                     permissions: entry.permissions,
                     scheme: scheme.clone().into(),
                     id: id.clone().into(),

@@ -13,8 +13,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The most servers that are probed, so that an error stays bounded in time and length.
 const PROBES_MAX: usize = 5;
 
-/// One line per server: refuses connections, silent, not serving, or serving after all. Blocks for at most a few
-/// seconds.
+/// Describes what each server does: it refuses connections, is silent, is not serving, or is serving after all. Blocks
+/// for at most a few seconds.
 pub(super) fn probe_servers(config: &ZkClientConfig) -> String {
     let servers = config.connect.servers().iter().take(PROBES_MAX);
     let findings: Vec<_> = servers.map(|server| format!("{server} {}", probe(server, config.tls.is_some()))).collect();
@@ -49,12 +49,12 @@ fn describe_tls_server(_stream: TcpStream) -> String {
 /// Sends the four-letter command `srvr`, which every server answers by default, and describes the server by its answer.
 fn probe_with_srvr(mut stream: TcpStream) -> String {
     let mut answer = [0; 1024];
-    let asked = stream
+    let read_result = stream
         .set_read_timeout(Some(PROBE_TIMEOUT))
         .and_then(|()| stream.set_write_timeout(Some(PROBE_TIMEOUT)))
         .and_then(|()| stream.write_all(b"srvr"))
         .and_then(|()| stream.read(&mut answer));
-    let answer = match asked {
+    let answer = match read_result {
         Ok(length) => String::from_utf8_lossy(answer.get(..length).unwrap_or_default()).into_owned(),
         Err(_) => String::new(),
     };

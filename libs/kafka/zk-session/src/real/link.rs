@@ -33,7 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(800);
 
 /// How long closing a session that is not needed may take.
-const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
+const UNUSED_SESSION_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the owner requests from the connection's thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl ServerLink {
         self.state.subscribe()
     }
 
-    /// Moves from `Connected` to `end`, once. Returns whether this call did it.
+    /// Changes the state to `end` if it is still `Connected`, and returns whether it was.
     fn end(&self, end: SessionState) -> bool {
         self.state.send_if_modified(|state| {
             let is_connected = *state == SessionState::Connected;
@@ -223,7 +223,7 @@ pub(super) async fn open(
 /// Connects on a new runtime, and probes the server's generation. If the server is older than assumed, it has closed
 /// the connection, so this starts over on another runtime with the older generation. A new session that was opened on
 /// the closed connection is left to expire.
-fn connect_in_its_generation(
+fn connect_and_probe_generation(
     config: &ZkClientConfig,
     oldest: &OldestGeneration,
     session: Option<&zk::SessionInfo>,
@@ -254,7 +254,7 @@ fn run(
     session: Option<zk::SessionInfo>,
     opened: oneshot::Sender<Result<OpenedLink, OpenError>>,
 ) {
-    let (runtime, client, generation) = match connect_in_its_generation(config, oldest, session.as_ref()) {
+    let (runtime, client, generation) = match connect_and_probe_generation(config, oldest, session.as_ref()) {
         Ok((runtime, client, generation)) => (runtime, Arc::new(client), generation),
         Err(error) => {
             // The caller may be gone.
@@ -329,6 +329,8 @@ enum EstablishError {
     Config(String),
 }
 
+/// Opens a session, or resumes `session`, and retries until the connection timeout. For a new session it also checks
+/// that the chroot exists.
 async fn establish(
     config: &ZkClientConfig,
     generation: ServerGeneration,
@@ -361,6 +363,7 @@ async fn establish(
             },
         }
     };
+
     // If the chroot is missing, every path fails with "no such node", so check it now.
     if resumed || config.connect.chroot().is_empty() {
         return Ok(client);
@@ -371,7 +374,7 @@ async fn establish(
             let mut states = client.state_watcher();
             drop(client);
             // This only ends the session sooner: otherwise it expires by itself.
-            _ = timeout(GOODBYE_TIMEOUT, states.changed()).await;
+            _ = timeout(UNUSED_SESSION_CLOSE_TIMEOUT, states.changed()).await;
             Err(EstablishError::NoChroot)
         }
         // We may not read it, or the connection is lost again: later requests will report that.

@@ -121,18 +121,18 @@ impl RealSession {
         Arc::new(Self { core, link, runtime, session_timeout, generation })
     }
 
-    /// Issues a request: `make` gets the client, and the first poll of the future that it returns must queue the
-    /// request.
+    /// Issues a request: `start_request` gets the client, and the first poll of the future that it returns must
+    /// queue the request.
     ///
     /// The crate queues requests when its methods are called, but some of its futures borrow the client. So both live
     /// in one future, which is polled once here and later by the caller that awaits the answer.
-    fn request<T, F>(&self, make: impl FnOnce(Arc<zk::Client>) -> F) -> ZkFuture<T>
+    fn request<T, F>(&self, start_request: impl FnOnce(Arc<zk::Client>) -> F) -> ZkFuture<T>
     where
         F: Future<Output = Result<T, ZkError>> + Send + 'static,
         T: Send + 'static,
     {
         let Some(client) = self.link.client() else { return Box::pin(ready(Err(self.link.refusal()))) };
-        let mut request = Box::pin(make(client));
+        let mut request = Box::pin(start_request(client));
         let limit = self.core.config.request_timeout;
         let deadline = Instant::now() + limit;
         let link = Arc::clone(&self.link);
@@ -153,7 +153,7 @@ impl RealSession {
     }
 
     /// A request about one node.
-    fn node_request<T, F>(&self, path: &str, make: impl FnOnce(Arc<zk::Client>, String) -> F) -> ZkFuture<T>
+    fn node_request<T, F>(&self, path: &str, start_request: impl FnOnce(Arc<zk::Client>, String) -> F) -> ZkFuture<T>
     where
         F: Future<Output = Result<T, zk::Error>> + Send + 'static,
         T: Send + 'static,
@@ -163,7 +163,7 @@ impl RealSession {
         }
         let path = path.to_owned();
         self.request(move |client| {
-            let request = make(client, path.clone());
+            let request = start_request(client, path.clone());
             async move { request.await.map_err(|error| convert::request_error(&error, &path)) }
         })
     }
@@ -185,6 +185,7 @@ fn watch_future(runtime: &Handle, watcher: zk::OneshotWatcher) -> WatchFuture {
     Box::pin(async move { fired.await.unwrap_or(WatchEvent::Ended) })
 }
 
+/// Adds `op` to the multi. Returns the op's path, for error messages, and whether the crate has accepted the op.
 fn add_op(writer: &mut zk::MultiWriter<'_>, op: ZkOp) -> (String, Result<(), zk::Error>) {
     match op {
         ZkOp::Check { path, version } => {
@@ -250,6 +251,7 @@ async fn multi_read(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<R
         };
         added.map_err(|error| convert::request_error(&error, read.path()))?;
     }
+
     let results = reader.commit().await.map_err(|error| convert::request_error(&error, ""))?;
     let count = results.len();
     let outcomes: Vec<_> = results.into_iter().map_while(convert::read_outcome).collect();
@@ -274,6 +276,7 @@ async fn read_singly(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<
         }
     });
     let answers: Vec<_> = answers.collect();
+
     let mut outcomes = Vec::with_capacity(reads.len());
     for (read, answer) in reads.iter().zip(answers) {
         let outcome = match answer.await.map_err(|error| convert::request_error(&error, read.path())) {
@@ -377,9 +380,9 @@ impl ZkSession for RealSession {
         let core = Arc::clone(&self.core);
         Box::pin(async move {
             let mut newest = core.newest.lock().await;
-            let living = newest.session.upgrade().filter(|newest| newest.link.state() == SessionState::Connected);
-            if let Some(living) = living {
-                return Ok(living as Arc<dyn ZkSession>);
+            let connected = newest.session.upgrade().filter(|newest| newest.link.state() == SessionState::Connected);
+            if let Some(connected) = connected {
+                return Ok(connected as Arc<dyn ZkSession>);
             }
             if core.end_cause().is_some() || newest.link.state() != SessionState::Lost {
                 return match core.end_cause() {
@@ -389,13 +392,9 @@ impl ZkSession for RealSession {
             }
 
             newest.link.wait_until_finished().await;
-            let opened = match link::open(
-                Arc::clone(&core.config),
-                Arc::clone(&core.oldest),
-                Some(core.session.clone()),
-            )
-            .await
-            {
+            let result =
+                link::open(Arc::clone(&core.config), Arc::clone(&core.oldest), Some(core.session.clone())).await;
+            let opened = match result {
                 Ok(opened) => opened,
                 Err(OpenError::Expired) => {
                     core.set_end_cause(UnknownCause::SessionExpired);

@@ -37,14 +37,14 @@ pub(super) async fn listen(connect: &ConnectString) -> io::Result<String> {
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 // The result is ignored, because the client notices a failure when its connection ends.
-                tokio::spawn(pass_on(client, server.clone()));
+                tokio::spawn(proxy_connection(client, server.clone()));
             }
         });
     }
     Ok(format!("{}{}", addresses.join(","), connect.chroot()))
 }
 
-async fn pass_on(mut client: TcpStream, ServerAddress { host, port }: ServerAddress) -> io::Result<()> {
+async fn proxy_connection(mut client: TcpStream, ServerAddress { host, port }: ServerAddress) -> io::Result<()> {
     let mut server = TcpStream::connect((host, port)).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -53,7 +53,7 @@ async fn pass_on(mut client: TcpStream, ServerAddress { host, port }: ServerAddr
     // Each direction is closed separately, because a reset would lose responses that are in transit.
     let requests = async {
         let mut from_client = BufReader::new(from_client);
-        _ = pass_requests_on(&mut from_client, &mut to_server).await;
+        _ = forward_requests(&mut from_client, &mut to_server).await;
         _ = to_server.shutdown().await;
         copy(&mut from_client, &mut sink()).await
     };
@@ -64,16 +64,19 @@ async fn pass_on(mut client: TcpStream, ServerAddress { host, port }: ServerAddr
     tokio::try_join!(requests, responses).map(drop)
 }
 
-async fn pass_requests_on(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+async fn forward_requests(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
     // The first frame opens the session, and has no header.
     let mut has_header = false;
     loop {
         let length = from.read_u32().await?;
         let mut frame = Vec::new();
         from.take(length.into()).read_to_end(&mut frame).await?;
-        let is_whole = u32::try_from(frame.len()) == Ok(length);
-        if !is_whole || (has_header && translate(&mut frame).is_none()) {
+        if u32::try_from(frame.len()) != Ok(length) {
             return Err(io::ErrorKind::InvalidData.into());
+        }
+
+        if has_header {
+            translate(&mut frame).ok_or(io::ErrorKind::InvalidData)?;
         }
         let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
         to.write_all(&[&length.to_be_bytes(), &frame[..]].concat()).await?;
@@ -88,7 +91,7 @@ fn translate(frame: &mut Vec<u8>) -> Option<()> {
     match rest.try_get_i32().ok()? {
         MULTI => {
             for offset in find_creations(frame)? {
-                set_code(frame, offset, CREATE)?;
+                set_opcode(frame, offset, CREATE)?;
             }
         }
         // `removeWatches` becomes an `exists` without a watch, which has no effect; both begin with a path. The watch
@@ -97,14 +100,14 @@ fn translate(frame: &mut Vec<u8>) -> Option<()> {
             skip_bytes(&mut rest)?;
             frame.truncate(frame.len() - rest.len());
             frame.push(u8::from(false));
-            set_code(frame, 4, EXISTS)?;
+            set_opcode(frame, 4, EXISTS)?;
         }
         _ => {}
     }
     Some(())
 }
 
-fn set_code(frame: &mut [u8], offset: usize, code: i32) -> Option<()> {
+fn set_opcode(frame: &mut [u8], offset: usize, code: i32) -> Option<()> {
     frame.get_mut(offset..offset + 4).map(|field| field.copy_from_slice(&code.to_be_bytes()))
 }
 

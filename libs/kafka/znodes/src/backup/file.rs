@@ -59,9 +59,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl ZkBackup {
     /// The text of the backup's file.
     pub fn to_text(&self) -> String {
-        let mut text = json(&self.origin);
+        let mut text = to_json_line(&self.origin);
         for (path, znode) in &self.znodes {
-            text.push_str(&json(&BackupLine::new(path, znode)));
+            text.push_str(&to_json_line(&BackupLine::new(path, znode)));
         }
         text
     }
@@ -81,11 +81,12 @@ impl ZkBackup {
                 origin.format
             )));
         }
+
         let mut znodes = BTreeMap::new();
         for (number, line) in lines {
             let line_error = |reason: String| BackupFormatError::new(format!("line {number}: {reason}"));
             let line: BackupLine = serde_json::from_str(line).map_err(|error| line_error(error.to_string()))?;
-            let (path, znode) = line.znode().map_err(|error| line_error(error.0))?;
+            let (path, znode) = line.into_znode().map_err(|error| line_error(error.0))?;
             if znodes.last_key_value().is_some_and(|(last, _)| *last >= path) {
                 return Err(line_error(format!("{path} is out of order")));
             }
@@ -96,7 +97,7 @@ impl ZkBackup {
 }
 
 /// One line of JSON. Serializing these types can't fail.
-fn json(line: &impl Serialize) -> String {
+fn to_json_line(line: &impl Serialize) -> String {
     let mut text = serde_json::to_string(line).unwrap_or_default();
     text.push('\n');
     text
@@ -110,7 +111,7 @@ impl BackupLine {
             Err(_) => (None, Some(STANDARD.encode(&znode.data))),
         };
         let is_open = znode.acl == ZkAcl::world_all();
-        let acl = if is_open { None } else { Some(znode.acl.entries().iter().map(entry_text).collect()) };
+        let acl = if is_open { None } else { Some(znode.acl.entries().iter().map(format_acl_entry).collect()) };
         Self {
             path: path.to_owned(),
             data,
@@ -123,7 +124,7 @@ impl BackupLine {
         }
     }
 
-    fn znode(self) -> Result<(String, BackupZnode), BackupFormatError> {
+    fn into_znode(self) -> Result<(String, BackupZnode), BackupFormatError> {
         let data = match (self.data, self.base64) {
             (Some(_), Some(_)) => return Err(BackupFormatError::new(format!("{} has data twice", self.path))),
             (Some(text), None) => Bytes::from(text),
@@ -135,28 +136,28 @@ impl BackupLine {
         };
         let acl = match self.acl {
             None => ZkAcl::world_all(),
-            Some(entries) => ZkAcl::new(entries.iter().map(|text| entry(text)).collect::<Result<_, _>>()?),
+            Some(entries) => ZkAcl::new(entries.iter().map(|text| parse_acl_entry(text)).collect::<Result<_, _>>()?),
         };
         let Self { version, cversion, czxid, ephemeral, .. } = self;
         Ok((self.path, BackupZnode { data, version, cversion, czxid, ephemeral, acl }))
     }
 }
 
-fn entry_text(entry: &ZkAclEntry) -> String {
+fn format_acl_entry(entry: &ZkAclEntry) -> String {
     let rights = RIGHTS.iter().filter(|(_, right)| entry.permissions.contains(*right));
     let rights: String = rights.map(|(letter, _)| *letter).collect();
     format!("{}:{}:{rights}", entry.scheme, entry.id)
 }
 
-fn entry(text: &str) -> Result<ZkAclEntry, BackupFormatError> {
+fn parse_acl_entry(text: &str) -> Result<ZkAclEntry, BackupFormatError> {
     let malformed = || BackupFormatError::new(format!("{text:?} is not scheme:id:rights"));
     let (scheme, rest) = text.split_once(':').ok_or_else(malformed)?;
     // An id may contain colons.
     let (id, rights) = rest.rsplit_once(':').ok_or_else(malformed)?;
     let mut permissions = ZkPermissions::from_bits(0);
     for letter in rights.chars() {
-        let right = RIGHTS.iter().find(|(known, _)| *known == letter).ok_or_else(malformed)?;
-        permissions = permissions | right.1;
+        let (_, right) = RIGHTS.iter().find(|(known, _)| *known == letter).ok_or_else(malformed)?;
+        permissions = permissions | *right;
     }
     Ok(ZkAclEntry { permissions, scheme: scheme.to_owned().into(), id: id.to_owned().into() })
 }

@@ -1,5 +1,5 @@
-//! A backup of Kafka's part of a ZooKeeper. It is written to a file ([`ZkBackup::to_text`]), without secrets if it is to
-//! be shared ([`ZkBackup::without_secrets`]).
+//! A backup of Kafka's part of a ZooKeeper. [`ZkBackup::to_text`] turns it into a file, and
+//! [`ZkBackup::without_secrets`] makes it safe to share.
 
 mod file;
 mod redaction;

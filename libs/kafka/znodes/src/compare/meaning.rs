@@ -20,8 +20,8 @@ use kafka_config::is_password_key;
 
 /// Whether a znode with this data means the same as a missing one: a config without properties, or a resource without
 /// entries.
-pub fn is_empty_equivalent(place: &ZnodeKind<'_>, data: Option<&[u8]>) -> bool {
-    match place {
+pub fn is_empty_equivalent(kind: &ZnodeKind<'_>, data: Option<&[u8]>) -> bool {
+    match kind {
         ZnodeKind::TopicConfig(_)
         | ZnodeKind::BrokerConfig(_)
         | ZnodeKind::User(_)
@@ -76,40 +76,41 @@ impl From<MalformedData> for ZnodeComparison {
     }
 }
 
-/// Compares the expected znode (`oracle`) with the one that was found (`candidate`) by meaning, not by bytes. Both are
-/// of the kind `place`.
+/// Compares the expected znode with the actual one by meaning, not by bytes. Both are of this `kind`.
 pub(crate) fn compare_by_meaning(
-    place: &ZnodeKind<'_>,
-    oracle: &ExpectedZnode,
-    candidate: &Znode,
+    kind: &ZnodeKind<'_>,
+    expected: &ExpectedZnode,
+    actual: &Znode,
     context: &CompareContext,
 ) -> ZnodeComparison {
-    let same_bytes = oracle.data.as_deref().unwrap_or_default() == candidate.data.as_deref().unwrap_or_default();
-    let same = if same_bytes { Ok(true) } else { has_same_meaning(place, oracle, candidate, context) };
+    let same_bytes = expected.data.as_deref().unwrap_or_default() == actual.data.as_deref().unwrap_or_default();
+    let same = if same_bytes { Ok(true) } else { has_same_meaning(kind, expected, actual, context) };
     match same {
-        Ok(true) => match oracle.partition_epoch {
-            Some(PartitionEpoch(epoch)) if candidate.version.0 < epoch => {
-                ZnodeComparison::VersionBehind { version: candidate.version.0, epoch }
+        Ok(true) => match expected.partition_epoch {
+            Some(PartitionEpoch(epoch)) if actual.version.0 < epoch => {
+                ZnodeComparison::VersionBehind { version: actual.version.0, epoch }
             }
-            Some(PartitionEpoch(epoch)) if candidate.version.0 > epoch => {
-                ZnodeComparison::VersionAhead { version: candidate.version.0, epoch }
+            Some(PartitionEpoch(epoch)) if actual.version.0 > epoch => {
+                ZnodeComparison::VersionAhead { version: actual.version.0, epoch }
             }
             _ => ZnodeComparison::Same { masked: !same_bytes },
         },
         Ok(false) => ZnodeComparison::Different,
-        Err(trouble) => trouble,
+        Err(comparison) => comparison,
     }
 }
 
+/// Whether two znodes with different bytes mean the same. `Err` is a more specific result than yes or no, for example
+/// that a znode is malformed.
 fn has_same_meaning(
-    place: &ZnodeKind<'_>,
-    oracle: &ExpectedZnode,
-    candidate: &Znode,
+    kind: &ZnodeKind<'_>,
+    expected_znode: &ExpectedZnode,
+    actual_znode: &Znode,
     context: &CompareContext,
 ) -> Result<bool, ZnodeComparison> {
-    let expected = oracle.data.as_deref().unwrap_or_default();
-    let found = candidate.data.as_deref().unwrap_or_default();
-    match place {
+    let expected = expected_znode.data.as_deref().unwrap_or_default();
+    let found = actual_znode.data.as_deref().unwrap_or_default();
+    match kind {
         ZnodeKind::Topic(_) => {
             let expected = TopicZnode::decode(expected)?;
             let found = TopicZnode::decode(found)?;
@@ -118,22 +119,22 @@ fn has_same_meaning(
         ZnodeKind::PartitionState(..) => Ok(same_state(expected, found, context)?),
         ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => {
             let expected = ConfigZnode::decode(Some(expected))?;
-            let found = ConfigZnode::decode(candidate.content())?;
+            let found = ConfigZnode::decode(actual_znode.content())?;
             same_configs(&expected, &found, context)
         }
         ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
             let expected = ConfigZnode::decode(Some(expected))?;
-            let found = ConfigZnode::decode(candidate.content())?;
+            let found = ConfigZnode::decode(actual_znode.content())?;
             Ok(same_keys(&expected.0, &found.0, same_quota))
         }
         ZnodeKind::ProducerIds => {
             let expected = ProducerIdBlock::decode(Some(expected))?;
-            let found = ProducerIdBlock::decode(candidate.content())?;
+            let found = ProducerIdBlock::decode(actual_znode.content())?;
             same_producer_ids(expected, found, context)
         }
         ZnodeKind::Acl(..) => {
             let expected = AclZnode::decode(Some(expected))?;
-            let found = AclZnode::decode(candidate.content())?;
+            let found = AclZnode::decode(actual_znode.content())?;
             Ok(expected.entries == found.entries)
         }
         ZnodeKind::Token(_) => Ok(TokenZnode::decode(expected)? == TokenZnode::decode(found)?),

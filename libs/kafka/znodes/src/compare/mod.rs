@@ -104,8 +104,9 @@ impl ZnodeComparer {
             }
             return;
         }
+
         counts.compared += 1;
-        let equal = match (expected, actual) {
+        let is_equal = match (expected, actual) {
             (Some(expected), Some(actual)) => match compare_by_meaning(&kind, expected, actual, &self.context) {
                 ZnodeComparison::Same { masked } => {
                     if masked {
@@ -147,10 +148,11 @@ impl ZnodeComparer {
             (None, None) => true,
             _ => false,
         };
-        if !equal {
+
+        if !is_equal {
             counts.divergent += 1;
             if self.comparison.differences.len() < self.differences_max {
-                let (expected, actual) = redact::sides(&kind, expected, actual, &self.context);
+                let (expected, actual) = redact::describe_sides(&kind, expected, actual, &self.context);
                 self.comparison.differences.push(EntityDifference { entity: path.to_owned(), expected, actual });
             }
         }

@@ -86,7 +86,7 @@ impl ZnodeImporter {
             vendors.check_config(resource_type, znode_path, &name, &text);
         }
 
-        let value = match self.clear_text(&name, text) {
+        let value = match self.decrypt_if_password(&name, text) {
             Ok(value) => value,
             Err(reason) => {
                 let reason = format!("`{name}`: {reason}");
@@ -114,7 +114,7 @@ impl ZnodeImporter {
         Ok(record)
     }
 
-    fn clear_text(&self, name: &str, text: String) -> Result<String, MalformedData> {
+    fn decrypt_if_password(&self, name: &str, text: String) -> Result<String, MalformedData> {
         if !is_password_key(name) {
             return Ok(text);
         }

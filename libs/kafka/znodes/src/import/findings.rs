@@ -68,7 +68,7 @@ pub struct ImportFindings {
     warnings: Vec<ImportWarning>,
     warning_count: u64,
     /// Whether a faulty topic config is only a warning, so that the topic is imported without that config.
-    pub(super) spares_topic_configs: bool,
+    pub(super) skips_bad_topic_configs: bool,
 }
 
 impl ImportFindings {
@@ -94,7 +94,7 @@ impl ImportFindings {
 
     pub(super) fn add_problem(&mut self, path: impl Into<String>, ImportFault { reason, remedy }: ImportFault) {
         let path = path.into();
-        if self.spares_topic_configs && matches!(ZnodeKind::of(&path), ZnodeKind::TopicConfig(_)) {
+        if self.skips_bad_topic_configs && matches!(ZnodeKind::of(&path), ZnodeKind::TopicConfig(_)) {
             return self.warn(path, reason);
         }
         self.problem_count += 1;

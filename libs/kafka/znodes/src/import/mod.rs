@@ -1,8 +1,8 @@
 //! Converts ZooKeeper's content to metadata records. The conversion is pure, total and deterministic: the same znodes
 //! always give the same records.
 //!
-//! `ZkStore` runs it when it loads. It takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
-//! (`ZkMigrationClient.readAllMetadata`), and returns its records, so memory is bounded by the largest topic.
+//! `ZkStore` uses it to load a cluster. The importer converts one topic, config node or credential at a time, in the
+//! order of Kafka's own migration (`ZkMigrationClient.readAllMetadata`), so memory is bounded by the largest topic.
 //!
 //! The import doesn't stop at the first error. Malformed data gives no records and is recorded as an [`ImportProblem`]; valid
 //! data that deserves an operator's attention is recorded as an [`ImportWarning`]. The whole import is refused
@@ -193,7 +193,7 @@ impl ZnodeImporter {
     /// imported.
     #[must_use]
     pub fn with_bad_topic_configs_skipped(mut self) -> Self {
-        self.findings.spares_topic_configs = true;
+        self.findings.skips_bad_topic_configs = true;
         self
     }
 
@@ -230,7 +230,7 @@ impl ZnodeImporter {
             ZnodeKind::Client(client) => self.import_client(client, znode_path, znode),
             ZnodeKind::UserClient(user, client) => self.import_user_client(user, client, znode_path, znode),
             ZnodeKind::Ip(ip) => self.import_ip(ip, znode_path, znode),
-            ZnodeKind::ProducerIds => producer_ids(znode),
+            ZnodeKind::ProducerIds => import_producer_ids(znode),
             ZnodeKind::Acl(pattern, resource, name) => self.import_acl(pattern, resource, name, znode_path, znode),
             ZnodeKind::Token(id) => self.import_token(id, znode),
             ZnodeKind::Reassignment => {
@@ -242,7 +242,7 @@ impl ZnodeImporter {
             }
             _ => Ok(Vec::new()),
         };
-        self.conclude(znode_path, step)
+        self.finish_step(znode_path, step)
     }
 
     /// Records that a znode passed to [`Self::import_znode`] has children where Kafka creates none. They are not read, and a
@@ -278,15 +278,15 @@ impl ZnodeImporter {
         self.findings.warn(path::pending_deletion(topic), "the topic is being deleted and is not copied");
     }
 
-    /// Records which directories below `parent`, which holds access control entries, are not `known`. Their content is
+    /// Records which directories below `parent`, which holds access control entries, are unknown. Their content is
     /// not copied, because Kafka doesn't read it either.
     pub fn note_acl_directories<'n>(
         &mut self,
         parent: &str,
         names: impl IntoIterator<Item = &'n str>,
-        known: impl Fn(&str) -> bool,
+        is_known: impl Fn(&str) -> bool,
     ) {
-        for name in names.into_iter().filter(|name| !known(name)) {
+        for name in names.into_iter().filter(|name| !is_known(name)) {
             let reason = "Kafka doesn't know this kind of access control entries: they are not copied";
             self.findings.warn(format!("{parent}/{name}"), reason);
         }
@@ -294,7 +294,7 @@ impl ZnodeImporter {
 
     /// Counts a step's records in the manifest, and gives them version 0, as Kafka's migration does. An error is
     /// recorded as a problem.
-    fn conclude(&mut self, znode_path: &str, step: StepResult) -> Vec<VersionedRecord> {
+    fn finish_step(&mut self, znode_path: &str, step: StepResult) -> Vec<VersionedRecord> {
         let records = self.unwrap_or_report(znode_path, step);
         for record in &records {
             *self.manifest.records.entry(record.name()).or_default() += 1;
@@ -302,7 +302,7 @@ impl ZnodeImporter {
         records.into_iter().map(|record| VersionedRecord { record, version: 0 }).collect()
     }
 
-    /// The records of a part of an entity; an error becomes a problem.
+    /// Returns the records of a step. If the step has failed, records a problem and returns no records.
     fn unwrap_or_report(&mut self, znode_path: &str, step: StepResult) -> Vec<MetadataRecord> {
         step.unwrap_or_else(|fault| {
             self.findings.add_problem(znode_path, fault);
@@ -322,7 +322,7 @@ fn check_size(record: &MetadataRecord) -> Result<(), MalformedData> {
 
 /// The record for the producer id block. The next id is the one after the block, because the block itself is already in
 /// use (KAFKA-15552).
-fn producer_ids(znode: &Znode) -> StepResult {
+fn import_producer_ids(znode: &Znode) -> StepResult {
     let block = ProducerIdBlock::decode(znode.content())
         .map_err(|error| error.with_remedy(ImportRemedy::RestoreProducerIds))?;
     let record = block.map(|block| ProducerIdsRecord {

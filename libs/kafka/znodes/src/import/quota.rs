@@ -17,20 +17,21 @@ use crate::znode::{MalformedData, Znode, scram};
 type EntityComponent = (&'static str, Option<String>);
 
 /// Looks up the type of a quota by its key; `None` if this kind of entity has no such quota.
-type KnownQuota = fn(&str) -> Option<QuotaType>;
+type QuotaTypeLookup = fn(&str) -> Option<QuotaType>;
 
 impl ZnodeImporter {
-    /// Credentials come first, by mechanism, then quotas by key, as in Kafka.
+    /// Imports a user's znode: first the credentials by mechanism, then the quotas by key, as in Kafka.
     pub(super) fn import_user(&mut self, user: &str, znode_path: &str, znode: &Znode) -> StepResult {
-        let mut properties = properties(znode)?;
+        let mut properties = decode_properties(znode)?;
         let Some(entity) = self.resolve_entity(&[(USER, user)], znode_path, &properties)? else {
             return Ok(Vec::new());
         };
+
         let name = entity.first().and_then(|(_, name)| name.clone());
         let mut records = Vec::new();
         for (mechanism, key) in scram::MECHANISMS {
             if let Some(text) = properties.remove(key) {
-                match self.credential(name.as_deref(), mechanism, key, &text) {
+                match self.import_credential(name.as_deref(), mechanism, key, &text) {
                     Ok(record) => records.push(record),
                     Err(fault) => {
                         let reason = format!("`{key}`: {}", fault.reason);
@@ -74,13 +75,13 @@ impl ZnodeImporter {
     fn import_only_quotas(
         &mut self,
         names: &[(&'static str, &str)],
-        known: KnownQuota,
+        quota_type_of: QuotaTypeLookup,
         znode_path: &str,
         znode: &Znode,
     ) -> StepResult {
-        let properties = properties(znode)?;
+        let properties = decode_properties(znode)?;
         let entity = self.resolve_entity(names, znode_path, &properties)?;
-        Ok(entity.map(|entity| self.import_quotas(&entity, properties, known, znode_path)).unwrap_or_default())
+        Ok(entity.map(|entity| self.import_quotas(&entity, properties, quota_type_of, znode_path)).unwrap_or_default())
     }
 
     /// The entity that the properties belong to. `None` if a name is not encoded as Kafka encodes it and the znode is
@@ -105,7 +106,7 @@ impl ZnodeImporter {
         }
     }
 
-    fn credential(
+    fn import_credential(
         &self,
         user: Option<&str>,
         mechanism: i8,
@@ -116,11 +117,13 @@ impl ZnodeImporter {
         let default_user_fault =
             || MalformedData::new("the default user can't have credentials").with_remedy(delete_property());
         let user = user.ok_or_else(default_user_fault)?;
+
         let version = self.context.metadata_version;
         if !version.supports_scram() {
             let reason = MalformedData::new(format!("metadata.version {version} can't hold SCRAM credentials"));
             return Err(reason.with_remedy(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_5_IV2)));
         }
+
         let credential = scram::decode(text).map_err(|reason| reason.with_remedy(delete_property()))?;
         let key = metadata_core::image::ScramKey { user: user.into(), mechanism };
         let record = credential.to_record(&key).into();
@@ -133,7 +136,7 @@ impl ZnodeImporter {
         &mut self,
         entity: &[EntityComponent],
         properties: BTreeMap<String, String>,
-        known: KnownQuota,
+        quota_type_of: QuotaTypeLookup,
         znode_path: &str,
     ) -> Vec<MetadataRecord> {
         let mut records = Vec::with_capacity(properties.len());
@@ -145,7 +148,8 @@ impl ZnodeImporter {
                     .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::DeleteProperty(key) });
                 continue;
             };
-            if known(&key).is_none() {
+
+            if quota_type_of(&key).is_none() {
                 self.findings.warn(
                     znode_path,
                     format!(
@@ -154,6 +158,7 @@ impl ZnodeImporter {
                     ),
                 );
             }
+
             let entity = entity.iter().map(|(kind, name)| QuotaEntityData {
                 entity_type: (*kind).to_owned(),
                 entity_name: name.clone(),
@@ -172,7 +177,7 @@ impl ZnodeImporter {
     }
 }
 
-fn properties(znode: &Znode) -> Result<BTreeMap<String, String>, ImportFault> {
+fn decode_properties(znode: &Znode) -> Result<BTreeMap<String, String>, ImportFault> {
     let config =
         ConfigZnode::decode(znode.content()).map_err(|error| error.with_remedy(ImportRemedy::Reset(NO_CONFIG)))?;
     Ok(config.0)

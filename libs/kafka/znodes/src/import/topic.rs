@@ -42,6 +42,7 @@ impl ZnodeImporter {
             self.note_deleted_meanwhile(znodes.name);
             return Vec::new();
         };
+
         let problems_before = self.findings.problem_count();
         let topic_path = path::topic(znodes.name);
         if znodes.name.chars().count() > TOPIC_NAME_LENGTH_MAX {
@@ -58,7 +59,7 @@ impl ZnodeImporter {
         if let Some(vendors) = &mut self.vendors
             && topic_and_states.any(|znode| znode.content().is_some_and(has_observers))
         {
-            vendors.check_observers(&topic_path);
+            vendors.note_observers(&topic_path);
         }
 
         let topic = match self.decode_topic(znodes.name, znode, &topic_path) {
@@ -87,9 +88,10 @@ impl ZnodeImporter {
         if let Some(Err(reason)) = record.as_ref().map(check_size) {
             self.findings.add_problem(&topic_path, reason.with_remedy(ImportRemedy::RestoreTopic));
         }
-        let records = record.into_iter().chain(configs).chain(partitions).collect();
-        let step = if self.findings.problem_count() == problems_before { Ok(records) } else { Ok(Vec::new()) };
-        self.conclude(&topic_path, step)
+        let records: Vec<_> = record.into_iter().chain(configs).chain(partitions).collect();
+        let has_problems = self.findings.problem_count() != problems_before;
+        let records = if has_problems { Vec::new() } else { records };
+        self.finish_step(&topic_path, Ok(records))
     }
 
     /// Records that a whole topic was left out because it was deleted after it was listed.
@@ -167,6 +169,7 @@ impl ZnodeImporter {
                     Ok((initial_state(assignment), PartitionEpoch(0)))
                 }
             };
+
             match state {
                 Ok((state, epoch)) => {
                     for id in find_non_replica_members(&state, assignment) {
@@ -196,6 +199,7 @@ pub fn derived_topic_id(cluster_id: &str, name: &str) -> TopicId {
 /// Checks what Kafka assumes about an assignment, because one that was written by hand may violate it.
 fn check_assignment(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
     let ReplicaAssignment { replicas, adding, removing } = assignment;
+    // Each list with its name in messages, and its key in the topic's znode.
     let lists = [
         ("replicas", "partitions", replicas),
         ("adding replicas", "adding_replicas", adding),
@@ -206,11 +210,14 @@ fn check_assignment(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
         let mut seen = BTreeSet::new();
         list.iter().copied().filter(|id| id.0 >= 0 && seen.insert(*id)).collect()
     };
+
     for (name, key, list) in lists {
-        check_brokers(name, list).map_err(|reason| match distinct_valid_brokers(list) {
-            brokers if brokers.is_empty() && key == "partitions" => no_replicas(),
-            brokers => reason.with_remedy(ImportRemedy::SetBrokers { key, brokers }),
-        })?;
+        let Err(reason) = check_brokers(name, list) else { continue };
+        let brokers = distinct_valid_brokers(list);
+        if key == "partitions" && brokers.is_empty() {
+            return Err(no_replicas());
+        }
+        return Err(reason.with_remedy(ImportRemedy::SetBrokers { key, brokers }));
     }
     if replicas.is_empty() { Err(no_replicas()) } else { Ok(()) }
 }

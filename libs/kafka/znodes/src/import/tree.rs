@@ -96,16 +96,17 @@ pub fn is_resource_type(name: &str) -> bool {
 fn import_topic(tree: &(impl ZnodeTree + ?Sized), name: &str, importer: &mut ZnodeImporter) -> Vec<VersionedRecord> {
     let topic = tree.get(&path::topic(name));
     let listed = topic.and_then(|znode| TopicZnode::decode(znode.data.as_deref()?).ok()).unwrap_or_default();
-    let states: BTreeMap<PartitionId, Znode> = listed
-        .partitions
-        .keys()
-        .filter_map(|partition| Some((*partition, tree.get(&path::partition_state(name, *partition))?.clone())))
-        .collect();
-    let stateless = listed
-        .partitions
-        .into_keys()
-        .filter(|partition| !states.contains_key(partition) && tree.get(&path::partition(name, *partition)).is_some());
-    let stateless = stateless.collect();
+
+    let mut states: BTreeMap<PartitionId, Znode> = BTreeMap::new();
+    let mut stateless = BTreeSet::new();
+    for partition in listed.partitions.into_keys() {
+        if let Some(state) = tree.get(&path::partition_state(name, partition)) {
+            states.insert(partition, state.clone());
+        } else if tree.get(&path::partition(name, partition)).is_some() {
+            stateless.insert(partition);
+        }
+    }
+
     let config = tree.get(&path::topic_config(name));
     importer.import_topic(&TopicZnodes { name, topic, config, states: &states, stateless: &stateless })
 }

@@ -78,8 +78,8 @@ enum VendorFinding {
 }
 
 impl VendorFinding {
-    /// A config that Apache Kafka doesn't know, if it is one.
-    fn config(resource: ConfigResourceType, name: &str, value: &str) -> Option<Self> {
+    /// The finding for a config, or `None` if Apache Kafka knows the config.
+    fn from_config(resource: ConfigResourceType, name: &str, value: &str) -> Option<Self> {
         let value = value.trim();
         match name {
             // As a broker config, this turns tiering on for new topics, so it counts too.
@@ -98,7 +98,7 @@ impl VendorFinding {
             ConfigResourceType::Topic => Some(Self::UnknownTopicConfig(name.to_owned())),
             // Brokers resolve references such as `${file:..}` in their other dynamic configs with these.
             _ if name.starts_with("config.providers") => None,
-            // Releases before 3.9 had more settings of brokers.
+            // A broker setting that earlier releases of Apache Kafka had.
             _ if advice(name, value).is_some() => None,
             _ => Some(Self::UnknownBrokerConfig(name.to_owned())),
         }
@@ -111,27 +111,27 @@ pub(super) struct VendorFindings(BTreeMap<VendorFinding, (String, u64)>);
 
 impl VendorFindings {
     pub(super) fn check_config(&mut self, resource: ConfigResourceType, znode_path: &str, name: &str, value: &str) {
-        if let Some(unknown) = VendorFinding::config(resource, name, value) {
-            self.add(unknown, znode_path);
+        if let Some(finding) = VendorFinding::from_config(resource, name, value) {
+            self.add(finding, znode_path);
         }
     }
 
-    pub(super) fn check_observers(&mut self, znode_path: &str) {
+    pub(super) fn note_observers(&mut self, znode_path: &str) {
         self.add(VendorFinding::Feature(VendorFeature::Observers), znode_path);
     }
 
-    fn add(&mut self, unknown: VendorFinding, znode_path: &str) {
-        self.0.entry(unknown).and_modify(|(_, more)| *more += 1).or_insert_with(|| (znode_path.to_owned(), 0));
+    fn add(&mut self, finding: VendorFinding, znode_path: &str) {
+        self.0.entry(finding).and_modify(|(_, more)| *more += 1).or_insert_with(|| (znode_path.to_owned(), 0));
     }
 
     pub(super) fn report(self, findings: &mut ImportFindings) {
-        for (unknown, (path, more)) in self.0 {
+        for (finding, (path, more)) in self.0 {
             let places = match more {
                 0 => String::new(),
                 1 => "here and in 1 more znode: ".to_owned(),
                 more => format!("here and in {more} more znodes: "),
             };
-            match unknown {
+            match finding {
                 VendorFinding::Feature(feature) => {
                     let reason = format!("{places}{}", feature.description());
                     findings.add_problem(path, ImportFault { reason, remedy: ImportRemedy::StopUsingFeature(feature) });
@@ -185,7 +185,7 @@ mod tests {
             (Broker, "advertised.host.name", "a", None),
             (Broker, "confluent.balancer.enable", "true", brokers("confluent.balancer.enable")),
         ] {
-            assert_eq!(VendorFinding::config(resource, name, value), expected, "{name}={value}");
+            assert_eq!(VendorFinding::from_config(resource, name, value), expected, "{name}={value}");
         }
     }
 
@@ -197,7 +197,7 @@ mod tests {
             vendors.check_config(ConfigResourceType::Topic, &path, "confluent.tier.enable", "true");
             vendors.check_config(ConfigResourceType::Topic, &path, "team", "billing");
         }
-        vendors.check_observers("/brokers/topics/0");
+        vendors.note_observers("/brokers/topics/0");
         let mut findings = ImportFindings::default();
         vendors.report(&mut findings);
         let [tiered, observers] = findings.problems() else { panic!("{findings:?}") };

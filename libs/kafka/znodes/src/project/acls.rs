@@ -66,7 +66,8 @@ fn unrepresentable_entry(entry: &AccessControlEntry) -> Option<UnrepresentableEn
     Some(unrepresentable_entity(format!("acl of {:?} for {:?}", entry.pattern.name, entry.principal), reason))
 }
 
-fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<ResourceAclEntry> {
+/// The entries for a pattern that ZooKeeper can hold.
+fn representable_entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<ResourceAclEntry> {
     let representable =
         image.acls().entries_for_pattern(pattern).filter(|(_, entry)| unrepresentable_entry(entry).is_none());
     representable
@@ -96,7 +97,7 @@ pub(super) fn node(
 ) -> Option<ExpectedZnode> {
     let pattern = ResourcePattern { resource_type: resource.code(), name: name.into(), pattern_type: pattern.code() };
     let place = locate_znode(&pattern).ok()?;
-    let entries = entries(image, &pattern);
+    let entries = representable_entries(image, &pattern);
     if entries.is_empty() {
         return None;
     }
@@ -105,6 +106,7 @@ pub(super) fn node(
 
 /// The names of all resources in one directory that have entries.
 pub(super) fn names(image: &MetadataImage, pattern: PatternType, resource: ResourceType) -> Vec<&str> {
+    // Patterns are sorted by resource type first, so this range has all patterns of that type.
     let from = ResourcePattern { resource_type: resource.code(), name: "".into(), pattern_type: i8::MIN };
     let to = ResourcePattern { resource_type: resource.code() + 1, name: "".into(), pattern_type: i8::MIN };
     let patterns = image.acls().pattern_map().range(from..to).map(|(key, _)| key);
@@ -116,20 +118,21 @@ pub(super) fn names(image: &MetadataImage, pattern: PatternType, resource: Resou
 pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     let mut touched: BTreeSet<&ResourcePattern> = BTreeSet::new();
     for item in before.acls().entry_map().diff(after.acls().entry_map()) {
-        let (old, new) = match item {
-            DiffItem::Add(_, new) => (None, Some(new)),
-            DiffItem::Remove(_, old) => (Some(old), None),
-            DiffItem::Update { old: (_, old), new: (_, new) } => (Some(old), Some(new)),
-        };
-        for entry in [old, new].into_iter().flatten() {
-            touched.insert(&entry.pattern);
+        match item {
+            DiffItem::Add(_, entry) | DiffItem::Remove(_, entry) => {
+                touched.insert(&entry.pattern);
+            }
+            DiffItem::Update { old: (_, old), new: (_, new) } => {
+                touched.insert(&old.pattern);
+                touched.insert(&new.pattern);
+            }
         }
     }
 
     for pattern in touched {
         if let Ok(place) = locate_znode(pattern) {
-            let old_entries = entries(before, pattern);
-            let new_entries = entries(after, pattern);
+            let old_entries = representable_entries(before, pattern);
+            let new_entries = representable_entries(after, pattern);
             let old = if old_entries.is_empty() { None } else { Some(&old_entries) };
             let new = if new_entries.is_empty() { None } else { Some(&new_entries) };
             planner.replace(&place.entity(), &place.path(), old, new, |entries| {

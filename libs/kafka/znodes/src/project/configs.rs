@@ -39,12 +39,11 @@ pub(super) fn locate_znode(
         },
         ConfigResourceType::Broker if name.is_empty() => Ok(ConfigPlace::Broker(DEFAULT.into())),
         ConfigResourceType::Broker => {
-            let id = name.parse::<i32>().ok().filter(|id| *id >= 0 && id.to_string() == **name);
-            match id {
-                Some(_) => Ok(ConfigPlace::Broker(Arc::clone(name))),
-                None => {
-                    Err(unrepresentable_entity(format!("config of broker {name:?}"), "the name is not a broker id"))
-                }
+            let is_broker_id = name.parse::<i32>().is_ok_and(|id| id >= 0 && id.to_string() == **name);
+            if is_broker_id {
+                Ok(ConfigPlace::Broker(Arc::clone(name)))
+            } else {
+                Err(unrepresentable_entity(format!("config of broker {name:?}"), "the name is not a broker id"))
             }
         }
         other => {
@@ -94,8 +93,8 @@ pub(super) fn passwords<'a>(image: &'a MetadataImage, entity: &ProjectedEntity) 
     configs.filter(|(key, _)| is_password_key(key)).map(|(key, value)| (key.as_str(), value.as_str())).collect()
 }
 
-fn broker_resource(znode: &str) -> ConfigResource {
-    let name = if znode == DEFAULT { "" } else { znode };
+fn broker_resource(znode_name: &str) -> ConfigResource {
+    let name = if znode_name == DEFAULT { "" } else { znode_name };
     ConfigResource { resource_type: ConfigResourceType::Broker, name: name.into() }
 }
 
@@ -117,8 +116,8 @@ fn encode_config(znode_path: &str, entries: &BTreeMap<String, String>, context: 
 }
 
 fn topic_data(image: &MetadataImage, name: &str, context: &ProjectionContext) -> Bytes {
-    let none = BTreeMap::new();
-    let entries = image.config(&ConfigResource::topic(name)).unwrap_or(&none);
+    let no_configs = BTreeMap::new();
+    let entries = image.config(&ConfigResource::topic(name)).unwrap_or(&no_configs);
     encode_config(&path::topic_config(name), entries, context)
 }
 
@@ -132,11 +131,15 @@ pub(super) fn topic_node(image: &MetadataImage, name: &str, context: &Projection
 
 /// The config node of a broker, by the node's name. It exists if the broker has configs, even if all of them are
 /// passwords that can't be encrypted, because the existence of nodes must not depend on the secret.
-pub(super) fn broker_node(image: &MetadataImage, znode: &str, context: &ProjectionContext) -> Option<ExpectedZnode> {
-    let resource = broker_resource(znode);
+pub(super) fn broker_node(
+    image: &MetadataImage,
+    znode_name: &str,
+    context: &ProjectionContext,
+) -> Option<ExpectedZnode> {
+    let resource = broker_resource(znode_name);
     let entries = image.config(&resource).filter(|entries| !entries.is_empty())?;
     locate_znode(&resource, image).ok()?;
-    let znode_path = path::broker_config(znode);
+    let znode_path = path::broker_config(znode_name);
     let data = encode_config(&znode_path, entries, context);
     Some(ExpectedZnode::with_data(znode_path, data))
 }

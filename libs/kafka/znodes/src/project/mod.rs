@@ -4,10 +4,10 @@
 //! - [`ImageProjector`] returns the tree of an image, as a whole or entity by entity; [`plan_sync`] plans the operations
 //!   that make ZooKeeper's content equal to it.
 //!
-//! The operations of a plan and their order depend only on the two images, and on `notify` and `settings` of the [`ProjectionContext`]. So a
-//! leader that continues a plan after a failover, under a new claim, counts the same operations. The claimed epoch, the
-//! secret and the access mode only affect data. Change [`PROJECTION_VERSION`] with every change that breaks this for
-//! existing images.
+//! The operations of a plan and their order depend only on the two images, and on `notify` and `settings` of the
+//! [`ProjectionContext`]. So a leader that continues a plan after a failover, under a new claim, arrives at the same
+//! operations. The claimed epoch, the secret and the access mode only affect data. Raise [`PROJECTION_VERSION`]
+//! whenever a change of this code gives other operations for the same images.
 //!
 //! What ZooKeeper can't hold is left out and reported ([`UnrepresentableEntity`]); it is never an error. The same applies to
 //! what must not be written: without `password.encoder.secret` a config with passwords can't be written completely, and
@@ -206,9 +206,9 @@ fn project_producer_id(before: &MetadataImage, after: &MetadataImage, planner: &
 /// range that contains this id. `None` if no id was handed out.
 fn producer_id_block(image: &MetadataImage) -> Option<Bytes> {
     let next = image.producer_id();
-    ReservedRange::containing(next)
-        .map(ReservedRange::end)
-        .or(next)
-        .and_then(ProducerIdBlock::ending_before)
-        .map(|block| block.encode())
+    let end_exclusive = match ReservedRange::containing(next) {
+        Some(range) => range.end(),
+        None => next?,
+    };
+    ProducerIdBlock::ending_before(end_exclusive).map(|block| block.encode())
 }

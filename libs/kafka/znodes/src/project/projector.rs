@@ -104,7 +104,7 @@ impl<'a> ImageProjector<'a> {
             ProjectedEntity::User(znode) => quotas::user_nodes(self.image, znode),
             ProjectedEntity::Client(znode) => quotas::node(self.image, CLIENT_ID, znode).into_iter().collect(),
             ProjectedEntity::Ip(znode) => quotas::node(self.image, IP, znode).into_iter().collect(),
-            ProjectedEntity::ProducerIds => vec![self.producer_ids()],
+            ProjectedEntity::ProducerIds => vec![self.producer_ids_znode()],
             ProjectedEntity::Acl(pattern, resource, name) => {
                 acls::node(self.image, *pattern, *resource, name).into_iter().collect()
             }
@@ -127,22 +127,25 @@ impl<'a> ImageProjector<'a> {
         znodes
     }
 
-    fn producer_ids(&self) -> ExpectedZnode {
+    fn producer_ids_znode(&self) -> ExpectedZnode {
         ExpectedZnode { data: super::producer_id_block(self.image), ..ExpectedZnode::container(path::PRODUCER_IDS) }
     }
 
     /// Every znode of the projection, in the order of a walk ([`path::walk_order`]), made one entity at a time.
     pub fn znodes(&self) -> impl Iterator<Item = ExpectedZnode> + '_ {
         path::containers().flat_map(move |container| {
-            let below = self.below(&container);
-            let node =
-                if container == path::PRODUCER_IDS { self.producer_ids() } else { ExpectedZnode::container(container) };
+            let below = self.znodes_below(&container);
+            let node = if container == path::PRODUCER_IDS {
+                self.producer_ids_znode()
+            } else {
+                ExpectedZnode::container(container)
+            };
             std::iter::once(node).chain(below)
         })
     }
 
     /// The znodes below `container`, except for nested containers and their content.
-    fn below(&self, container: &str) -> Box<dyn Iterator<Item = ExpectedZnode> + '_> {
+    fn znodes_below(&self, container: &str) -> Box<dyn Iterator<Item = ExpectedZnode> + '_> {
         let kind = match container {
             path::TOPICS => {
                 let topics = self.image.topics().iter_by_name();

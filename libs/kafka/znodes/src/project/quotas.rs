@@ -63,17 +63,23 @@ fn describe(entity: &QuotaEntity) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-/// The quotas of an entity as texts, and what ZooKeeper can't hold.
-fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (NodeProperties, Vec<UnrepresentableEntity>) {
+/// The properties of one znode, and the quotas and credentials that were left out because ZooKeeper can't hold them.
+#[derive(Default)]
+struct ProjectedProperties {
+    properties: NodeProperties,
+    losses: Vec<UnrepresentableEntity>,
+}
+
+/// The quotas of an entity as the properties of its znode.
+fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> ProjectedProperties {
     let place = match locate_znode(entity) {
         Ok(place) => place,
         Err(reason) => {
-            return (
-                NodeProperties::new(),
-                vec![unrepresentable_entity(format!("quotas of {}", describe(entity)), reason)],
-            );
+            let loss = unrepresentable_entity(format!("quotas of {}", describe(entity)), reason);
+            return ProjectedProperties { properties: NodeProperties::new(), losses: vec![loss] };
         }
     };
+
     let quota_type_of: fn(&str) -> Option<QuotaType> = match place {
         QuotaPlace::Ip(_) => quota::ip_quota,
         QuotaPlace::User(_) | QuotaPlace::UserClient(..) | QuotaPlace::Client(_) => quota::user_or_client_quota,
@@ -92,17 +98,19 @@ fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (NodeProper
             Err(reason) => losses.push(unrepresentable_entity(format!("{key} of {}", describe(entity)), reason)),
         }
     }
-    (properties, losses)
+    ProjectedProperties { properties, losses }
 }
 
-fn quotas_of(image: &MetadataImage, entity: &QuotaEntity) -> (NodeProperties, Vec<UnrepresentableEntity>) {
+fn quotas_of(image: &MetadataImage, entity: &QuotaEntity) -> ProjectedProperties {
     image.quotas().get(entity).map(|entries| quota_properties(entity, entries)).unwrap_or_default()
 }
 
 /// The quotas and credentials of one user; `None` is the default user, which can't have credentials.
-fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (NodeProperties, Vec<UnrepresentableEntity>) {
-    let (mut properties, mut losses) = quotas_of(image, &QuotaEntity::of([(USER, user.map(|name| &**name))]));
-    let Some(user) = user else { return (properties, losses) };
+fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> ProjectedProperties {
+    let ProjectedProperties { mut properties, mut losses } =
+        quotas_of(image, &QuotaEntity::of([(USER, user.map(|name| &**name))]));
+    let Some(user) = user else { return ProjectedProperties { properties, losses } };
+
     let key = |mechanism| ScramKey { user: Arc::clone(user), mechanism };
     for (key, credential) in image.scram().range(key(i8::MIN)..=key(i8::MAX)) {
         let reason = match (scram::mechanism_name(key.mechanism), znode_name(Some(user))) {
@@ -118,7 +126,7 @@ fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (NodePrope
             reason,
         ));
     }
-    (properties, losses)
+    ProjectedProperties { properties, losses }
 }
 
 fn encode_properties(properties: &NodeProperties) -> Bytes {
@@ -146,7 +154,7 @@ impl QuotaNames {
                 users.extend(entity.0.values().cloned());
                 continue;
             }
-            let (properties, losses) = quota_properties(entity, entries);
+            let ProjectedProperties { properties, losses } = quota_properties(entity, entries);
             names.losses.extend(losses);
             if properties.is_empty() {
                 continue;
@@ -160,9 +168,9 @@ impl QuotaNames {
         }
 
         for user in users {
-            let (own, losses) = user_properties(image, user.as_ref());
+            let ProjectedProperties { properties, losses } = user_properties(image, user.as_ref());
             names.losses.extend(losses);
-            if !own.is_empty()
+            if !properties.is_empty()
                 && let Ok(znode) = znode_name(user.as_deref())
             {
                 names.users.insert(znode);
@@ -175,7 +183,7 @@ impl QuotaNames {
 /// The znodes of one user by the name of the user's znode, in the order of a walk.
 pub(super) fn user_nodes(image: &MetadataImage, znode: &str) -> Vec<ExpectedZnode> {
     let Ok(user) = name::parse_entity(znode) else { return Vec::new() };
-    let own = user_properties(image, user.as_deref().map(Arc::from).as_ref()).0;
+    let own = user_properties(image, user.as_deref().map(Arc::from).as_ref()).properties;
     let clients = clients_of(image, user.as_deref());
     if own.is_empty() && clients.is_empty() {
         return Vec::new();
@@ -192,17 +200,17 @@ pub(super) fn user_nodes(image: &MetadataImage, znode: &str) -> Vec<ExpectedZnod
 
 /// The quotas of a user combined with client ids, by the names of their znodes.
 fn clients_of(image: &MetadataImage, user: Option<&str>) -> BTreeMap<Arc<str>, NodeProperties> {
-    let placed = image.quotas_of_user(user).filter_map(|(entity, entries)| match locate_znode(entity) {
-        Ok(QuotaPlace::UserClient(_, client)) => Some((client, quota_properties(entity, entries).0)),
+    let clients = image.quotas_of_user(user).filter_map(|(entity, entries)| match locate_znode(entity) {
+        Ok(QuotaPlace::UserClient(_, client)) => Some((client, quota_properties(entity, entries).properties)),
         _ => None,
     });
-    placed.filter(|(_, properties)| !properties.is_empty()).collect()
+    clients.filter(|(_, properties)| !properties.is_empty()).collect()
 }
 
 /// The znode of a client id, or of an IP address, by its name.
 pub(super) fn node(image: &MetadataImage, kind: &str, znode: &str) -> Option<ExpectedZnode> {
     let name = name::parse_entity(znode).ok()?;
-    let properties = quotas_of(image, &QuotaEntity::of([(kind, name.as_deref())])).0;
+    let properties = quotas_of(image, &QuotaEntity::of([(kind, name.as_deref())])).properties;
     if properties.is_empty() {
         return None;
     }
@@ -218,15 +226,15 @@ struct PropertiesChange {
 }
 
 impl PropertiesChange {
-    fn created(&self) -> bool {
+    fn creates_znode(&self) -> bool {
         self.before.is_empty() && !self.after.is_empty()
     }
 
-    fn deleted(&self) -> bool {
+    fn deletes_znode(&self) -> bool {
         !self.before.is_empty() && self.after.is_empty()
     }
 
-    fn replace(&self, entity: &ProjectedEntity, znode_path: &str, planner: &mut OpPlanner<'_>) {
+    fn plan(&self, entity: &ProjectedEntity, znode_path: &str, planner: &mut OpPlanner<'_>) {
         let before = if self.before.is_empty() { None } else { Some(&self.before) };
         let after = if self.after.is_empty() { None } else { Some(&self.after) };
         planner.replace(entity, znode_path, before, after, encode_properties);
@@ -236,7 +244,9 @@ impl PropertiesChange {
 /// The changes of one user.
 #[derive(Debug, Default)]
 struct UserChange {
+    /// The change of the user's own znode.
     own: PropertiesChange,
+    /// The changes of the user's quotas for single client ids, by the name of the client id's znode.
     clients: BTreeMap<Arc<str>, PropertiesChange>,
 }
 
@@ -244,7 +254,7 @@ impl UserChange {
     /// Whether a node is created or deleted, so that it matters whether the user has other client ids.
     fn creates_or_deletes_znodes(&self) -> bool {
         let mut changes = self.clients.values().chain([&self.own]);
-        changes.any(|change| change.created() || change.deleted())
+        changes.any(|change| change.creates_znode() || change.deletes_znode())
     }
 }
 
@@ -273,8 +283,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             continue;
         }
 
-        let old = quotas_of(before, entity).0;
-        let (new, losses) = quotas_of(after, entity);
+        let old = quotas_of(before, entity).properties;
+        let ProjectedProperties { properties: new, losses } = quotas_of(after, entity);
         planner.note_unrepresentable(losses);
         let change = PropertiesChange { before: old, after: new };
         match (place, user) {
@@ -300,8 +310,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
     }
 
     for (user, own_changed) in touched_users {
-        let old = user_properties(before, user.as_ref()).0;
-        let (new, losses) = user_properties(after, user.as_ref());
+        let old = user_properties(before, user.as_ref()).properties;
+        let ProjectedProperties { properties: new, losses } = user_properties(after, user.as_ref());
         if own_changed {
             planner.note_unrepresentable(losses);
         }
@@ -312,10 +322,10 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
 
     project_users(before, after, &users, planner);
     for (znode, change) in clients {
-        change.replace(&ProjectedEntity::Client(Arc::clone(&znode)), &path::client(&znode), planner);
+        change.plan(&ProjectedEntity::Client(Arc::clone(&znode)), &path::client(&znode), planner);
     }
     for (znode, change) in ips {
-        change.replace(&ProjectedEntity::Ip(Arc::clone(&znode)), &path::ip(&znode), planner);
+        change.plan(&ProjectedEntity::Ip(Arc::clone(&znode)), &path::ip(&znode), planner);
     }
 }
 
@@ -353,8 +363,8 @@ fn project_user(
     planner: &mut OpPlanner<'_>,
 ) {
     let entity = ProjectedEntity::User(Arc::clone(znode));
-    for (client, change) in change.clients.iter().filter(|(_, change)| change.deleted()) {
-        change.replace(&entity, &path::user_client(znode, client), planner);
+    for (client, change) in change.clients.iter().filter(|(_, change)| change.deletes_znode()) {
+        change.plan(&entity, &path::user_client(znode, client), planner);
     }
     if had_clients && !has_clients {
         planner.delete(&entity, path::user_clients(znode));
@@ -379,7 +389,7 @@ fn project_user(
     if !had_clients && has_clients {
         planner.create(&entity, path::user_clients(znode), None);
     }
-    for (client, change) in change.clients.iter().filter(|(_, change)| !change.deleted()) {
-        change.replace(&entity, &path::user_client(znode, client), planner);
+    for (client, change) in change.clients.iter().filter(|(_, change)| !change.deletes_znode()) {
+        change.plan(&entity, &path::user_client(znode, client), planner);
     }
 }

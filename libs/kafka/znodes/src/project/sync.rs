@@ -140,6 +140,7 @@ fn must_skip_topic_config(
     projector.context().settings == SettingsAuthority::InZooKeeper && config_must_stay
 }
 
+/// The state of [`plan_sync`] while it plans one entity.
 struct EntitySync<'p> {
     entity: &'p ProjectedEntity,
     context: CompareContext,
@@ -157,7 +158,7 @@ impl EntitySync<'_> {
         actual: &'a BTreeMap<String, Znode>,
     ) -> BTreeSet<&'a str> {
         let expected_paths: BTreeSet<&str> = expected.iter().map(|node| &*node.path).collect();
-        let another_topic = is_another_topic(expected, actual);
+        let has_other_id = is_another_topic(expected, actual);
         let mut surplus: BTreeSet<&str> = BTreeSet::new();
         let mut sorted: Vec<&str> = actual.keys().map(String::as_str).collect();
         sorted.sort_by(|one, other| walk_order(one, other));
@@ -166,7 +167,7 @@ impl EntitySync<'_> {
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
             let belongs_to_entity = ProjectedEntity::from_path(path).as_ref() == Some(self.entity);
             let is_unexpected = belongs_to_entity && !expected_paths.contains(path);
-            if surplus.contains(parent) || another_topic || is_unexpected {
+            if surplus.contains(parent) || has_other_id || is_unexpected {
                 surplus.insert(path);
             }
         }
@@ -205,10 +206,10 @@ impl EntitySync<'_> {
             self.plan.deleted += 1;
             // No notification is needed for a config that is deleted with its topic, nor for a znode that is created
             // again at once.
-            let place = ZnodeKind::of(path);
-            let needs_notification = !expected_paths.contains(path) && !matches!(place, ZnodeKind::TopicConfig(_));
-            if needs_notification && !actual.get(path).is_some_and(|znode| is_empty_equivalent(&place, znode.content()))
-            {
+            let kind = ZnodeKind::of(path);
+            let needs_notification = !expected_paths.contains(path) && !matches!(kind, ZnodeKind::TopicConfig(_));
+            let was_empty = |znode: &Znode| is_empty_equivalent(&kind, znode.content());
+            if needs_notification && !actual.get(path).is_some_and(was_empty) {
                 self.planner.notify(self.entity, path);
             }
         }

@@ -26,7 +26,7 @@ pub(super) fn unrepresentable_token(id: &str, token: &DelegationToken) -> Option
     Some(unrepresentable_entity(format!("delegation token {id:?}"), reason))
 }
 
-fn data(id: &str, token: &DelegationToken) -> Bytes {
+fn encode_token(id: &str, token: &DelegationToken) -> Bytes {
     TokenZnode {
         token_id: id.to_owned(),
         owner: token.owner.to_string(),
@@ -41,7 +41,7 @@ fn data(id: &str, token: &DelegationToken) -> Bytes {
 
 pub(super) fn node(image: &MetadataImage, id: &str) -> Option<ExpectedZnode> {
     let token = image.tokens().get(id).filter(|token| unrepresentable_token(id, token).is_none())?;
-    Some(ExpectedZnode::with_data(path::token(id), data(id, token)))
+    Some(ExpectedZnode::with_data(path::token(id), encode_token(id, token)))
 }
 
 pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
@@ -58,7 +58,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             &path::token(id),
             old.filter(is_representable),
             new.filter(is_representable),
-            |token| data(id, token),
+            |token| encode_token(id, token),
         );
         planner.note_unrepresentable(new.and_then(|token| unrepresentable_token(id, token)));
     }

@@ -68,14 +68,11 @@ pub(super) fn nodes(image: &MetadataImage, name: &str, id: TopicId, context: &Pr
         ExpectedZnode::with_data(path::topic(name), topic_data(image, id)),
         ExpectedZnode::container(path::partitions(name)),
     ];
-    let mut partitions: Vec<(String, &Arc<PartitionRegistration>, PartitionId)> = image
-        .topics()
-        .partitions(id)
-        .map(|(partition, registration)| (partition.to_string(), registration, partition))
-        .collect();
+
+    let mut partitions: Vec<(PartitionId, &Arc<PartitionRegistration>)> = image.topics().partitions(id).collect();
     // A walk sorts the numbers as text.
-    partitions.sort_by(|one, other| one.0.cmp(&other.0));
-    for (_, registration, partition) in partitions {
+    partitions.sort_by_cached_key(|(partition, _)| partition.to_string());
+    for (partition, registration) in partitions {
         nodes.push(ExpectedZnode::container(path::partition(name, partition)));
         nodes.push(ExpectedZnode {
             path: path::partition_state(name, partition).into(),
@@ -222,6 +219,7 @@ fn change_topic(after: &MetadataImage, id: TopicId, changes: &PartitionChanges<'
     if reassigned {
         planner.set(&entity, path::topic(name), Some(topic_data(after, id)));
     }
+
     for (partition, change) in changes {
         match change {
             PartitionDelta::Added(registration) => create_partition(&entity, name, *partition, registration, planner),
@@ -255,7 +253,8 @@ fn change_partition(
             planner.set(entity, state_path, Some(data));
         }
     } else if to < from || !same_state(before, after) {
-        // A change record never does this, but a partition that was recorded again under the same topic id may.
+        // The epoch went down, or the state changed within one epoch. A change record never causes that, but a
+        // partition that was recorded again under the same topic id may.
         planner.delete(entity, state_path);
         create_state(entity, name, partition, after, planner);
     }

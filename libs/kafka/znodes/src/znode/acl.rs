@@ -131,7 +131,7 @@ pub const UNKNOWN: i8 = 0;
 
 /// The code of a word, which is its index in `words`. An exact match is tried first, then one that ignores case
 /// (`SecurityUtils.java`). Without a match the code is [`UNKNOWN`].
-fn code(words: &[&str], word: &str) -> i8 {
+fn find_code(words: &[&str], word: &str) -> i8 {
     let upper = word.to_uppercase();
     let index = words
         .iter()
@@ -141,18 +141,18 @@ fn code(words: &[&str], word: &str) -> i8 {
     i8::try_from(index).unwrap_or(UNKNOWN)
 }
 
-fn word(words: &[&'static str], code: i8) -> Option<&'static str> {
+fn find_word(words: &[&'static str], code: i8) -> Option<&'static str> {
     usize::try_from(code).ok().and_then(|index| words.get(index)).copied()
 }
 
 /// The word for an operation's code, `None` if ZooKeeper has none.
 pub fn operation_word(code: i8) -> Option<&'static str> {
-    word(&OPERATIONS, code)
+    find_word(&OPERATIONS, code)
 }
 
 /// The word for a permission's code, `None` if ZooKeeper has none.
 pub fn permission_word(code: i8) -> Option<&'static str> {
-    word(&PERMISSIONS, code)
+    find_word(&PERMISSIONS, code)
 }
 
 /// One entry of a resource. The codes are Kafka's. Entries with codes that have no word are not encoded, so check
@@ -196,9 +196,10 @@ impl AclZnode {
             1 => {}
             other => return Err(MalformedData::new(format!("version {other} is unknown, expected 1"))),
         }
+
         let mut node = Self::default();
         for acl in json.objects("acls")? {
-            let principal = principal(acl.string("principal")?)?.to_owned();
+            let principal = check_principal(acl.string("principal")?)?.to_owned();
             let host = acl.string("host")?.to_owned();
             let operation = node.parse_code(&OPERATIONS, acl.string("operation")?);
             let permission_type = node.parse_code(&PERMISSIONS, acl.string("permissionType")?);
@@ -208,7 +209,7 @@ impl AclZnode {
     }
 
     fn parse_code(&mut self, words: &[&str], word: &str) -> i8 {
-        let code = code(words, word);
+        let code = find_code(words, word);
         if code == UNKNOWN {
             self.unknown_words.insert(word.to_owned());
         }
@@ -231,7 +232,7 @@ impl AclZnode {
 }
 
 /// Checks that a text is `type:name` (Kafka: `SecurityUtils.parseKafkaPrincipal`).
-pub(super) fn principal(text: &str) -> Result<&str, MalformedData> {
+pub(super) fn check_principal(text: &str) -> Result<&str, MalformedData> {
     match text.split_once(':') {
         Some(_) => Ok(text),
         None => Err(MalformedData::new(format!("the principal {text:?} is not of the form type:name"))),
@@ -268,10 +269,10 @@ mod tests {
             ("", UNKNOWN),
         ];
         for (word, expected) in cases {
-            assert_eq!(code(&OPERATIONS, word), expected, "{word}");
+            assert_eq!(find_code(&OPERATIONS, word), expected, "{word}");
         }
-        assert_eq!(code(&PERMISSIONS, "deny"), 2);
-        assert_eq!(code(&PERMISSIONS, "Allow"), 3);
+        assert_eq!(find_code(&PERMISSIONS, "deny"), 2);
+        assert_eq!(find_code(&PERMISSIONS, "Allow"), 3);
     }
 
     #[test]
@@ -325,7 +326,7 @@ mod tests {
             assert_eq!(PatternType::from_code(pattern.code()), Some(pattern));
         }
         for code_in in 0..15 {
-            assert_eq!(code(&OPERATIONS, operation_word(code_in).unwrap()), code_in);
+            assert_eq!(find_code(&OPERATIONS, operation_word(code_in).unwrap()), code_in);
         }
         assert_eq!(operation_word(15), None);
         assert_eq!(operation_word(-1), None);

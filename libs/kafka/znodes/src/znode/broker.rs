@@ -75,14 +75,14 @@ impl BrokerIdZnode {
                 port: json.int("port")?,
                 security_protocol: PLAINTEXT.to_owned(),
             }],
-            _ => endpoints(&json)?,
+            _ => decode_endpoints(&json)?,
         };
         Ok(Self {
             endpoints,
             rack: json.opt_string("rack")?.map(str::to_owned),
             timestamp: json.opt_string("timestamp").ok().flatten().and_then(|ms| ms.parse().ok()).map(TimestampMs),
             jmx_port: json.int("jmx_port")?,
-            features: features(&json)?,
+            features: decode_features(&json)?,
             cluster_id: json.opt_string("clusterId")?.map(str::to_owned),
             version,
         })
@@ -107,15 +107,20 @@ const CONTROLLER_MARK: &str = "zk2kraft.controller";
 
 /// Encodes the registration of a controller, with the addresses of its relays as its listeners.
 pub fn encode_controller(relays: &BTreeMap<String, ListenerEndpoint>) -> Bytes {
-    let address = |(name, ListenerEndpoint { host, port, .. }): (&String, &ListenerEndpoint)| match host.contains(':') {
-        true => format!("{name}://[{host}]:{port}"),
-        false => format!("{name}://{host}:{port}"),
-    };
-    let endpoints: Vec<_> = relays.iter().map(address).collect();
-    let protocols = relays
-        .iter()
-        .filter_map(|(name, endpoint)| Some((name, SecurityProtocol::of_number(endpoint.security_protocol)?)));
-    let protocols = protocols.fold(ObjectWriter::new(), |map, (name, protocol)| map.string(name, protocol.name()));
+    let mut endpoints = Vec::new();
+    let mut protocols = ObjectWriter::new();
+    for (name, endpoint) in relays {
+        let ListenerEndpoint { host, port, .. } = endpoint;
+        if host.contains(':') {
+            endpoints.push(format!("{name}://[{host}]:{port}"));
+        } else {
+            endpoints.push(format!("{name}://{host}:{port}"));
+        }
+        if let Some(protocol) = SecurityProtocol::of_number(endpoint.security_protocol) {
+            protocols = protocols.string(name, protocol.name());
+        }
+    }
+
     ObjectWriter::new()
         .int("version", VERSION_WITH_FEATURES)
         .strings("endpoints", endpoints.iter().map(String::as_str))
@@ -140,7 +145,7 @@ impl From<ZnodeEndpoint> for (String, BrokerListener) {
     }
 }
 
-fn endpoints(json: &JsonObject) -> Result<Vec<ZnodeEndpoint>, MalformedData> {
+fn decode_endpoints(json: &JsonObject) -> Result<Vec<ZnodeEndpoint>, MalformedData> {
     let protocols = match json.opt_object("listener_security_protocol_map")? {
         Some(map) => map.string_map()?,
         None => PROTOCOLS.iter().map(|name| ((*name).to_owned(), (*name).to_owned())).collect(),
@@ -148,13 +153,13 @@ fn endpoints(json: &JsonObject) -> Result<Vec<ZnodeEndpoint>, MalformedData> {
     json.strings("endpoints")?
         .into_iter()
         .map(|text| {
-            endpoint(text, &protocols).ok_or_else(|| MalformedData::new(format!("{text:?} is not an endpoint")))
+            parse_endpoint(text, &protocols).ok_or_else(|| MalformedData::new(format!("{text:?} is not an endpoint")))
         })
         .collect()
 }
 
 /// `NAME://host:port`; the host may be in brackets or missing (Kafka: `EndPoint.scala`).
-fn endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<ZnodeEndpoint> {
+fn parse_endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<ZnodeEndpoint> {
     let (name, address) = text.rsplit_once("://")?;
     let (host, port) = address.rsplit_once(':')?;
     let host = host.strip_prefix('[').unwrap_or(host);
@@ -168,7 +173,7 @@ fn endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<ZnodeEnd
     Some(ZnodeEndpoint { listener, host, port: port.parse().ok()?, security_protocol })
 }
 
-fn features(json: &JsonObject) -> Result<BTreeMap<String, (i16, i16)>, MalformedData> {
+fn decode_features(json: &JsonObject) -> Result<BTreeMap<String, (i16, i16)>, MalformedData> {
     let Some(features) = json.opt_object("features")? else { return Ok(BTreeMap::new()) };
     features
         .object_map()?

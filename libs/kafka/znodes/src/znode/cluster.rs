@@ -44,6 +44,7 @@ impl FeatureZnode {
             1 => true,
             other => return Err(MalformedData::new(format!("`status` {other} is unknown: expected 0 or 1"))),
         };
+
         let Some(features) = json.opt_object("features")? else {
             return Ok(Self { enabled, max_levels: BTreeMap::new() });
         };

@@ -13,7 +13,7 @@ pub(super) struct JsonObject {
     keys: Map<String, Value>,
 }
 
-fn kind(value: &Value) -> &'static str {
+fn describe_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
@@ -26,7 +26,7 @@ fn kind(value: &Value) -> &'static str {
 }
 
 fn type_mismatch(key: &str, expected: &str, found: &Value) -> MalformedData {
-    MalformedData::new(format!("`{key}` should be {expected} and is {}", kind(found)))
+    MalformedData::new(format!("`{key}` should be {expected} and is {}", describe_type(found)))
 }
 
 fn int(key: &str, value: &Value) -> Result<i32, MalformedData> {
@@ -63,7 +63,7 @@ impl JsonObject {
         // serde_json's messages contain the position, never the content.
         match serde_json::from_slice(data).map_err(|error| MalformedData::new(format!("not JSON: {error}")))? {
             Value::Object(keys) => Ok(Self { keys }),
-            other => Err(MalformedData::new(format!("should be a JSON object and is {}", kind(&other)))),
+            other => Err(MalformedData::new(format!("should be a JSON object and is {}", describe_type(&other)))),
         }
     }
 
@@ -80,10 +80,10 @@ impl JsonObject {
         self.keys.contains_key(key)
     }
 
-    /// Whether any key that `is_meant` selects has a value other than null, an empty string, or lists and objects of
-    /// only those.
-    pub(super) fn has_content_at(&self, is_meant: impl Fn(&str) -> bool) -> bool {
-        self.keys.iter().any(|(key, value)| is_meant(key) && has_content(value))
+    /// Whether any key that `is_wanted_key` selects has a value other than null, an empty string, or lists and
+    /// objects of only those.
+    pub(super) fn has_content_at(&self, is_wanted_key: impl Fn(&str) -> bool) -> bool {
+        self.keys.iter().any(|(key, value)| is_wanted_key(key) && has_content(value))
     }
 
     pub(super) fn int(&self, key: &str) -> Result<i32, MalformedData> {

@@ -115,10 +115,11 @@ impl MigrationMarker {
     }
 }
 
+/// If a marker has any of these keys, one of our controllers wrote it.
 const OUR_KEYS: [&str; 8] =
     ["quorum", "epoch_zk_version", "epoch_began", "sync", "batch_end", "next_op", "notify", "projection"];
 
-fn count(json: &JsonObject, key: &str) -> Result<u32, MalformedData> {
+fn read_u32(json: &JsonObject, key: &str) -> Result<u32, MalformedData> {
     let value = json.long(key)?;
     u32::try_from(value).map_err(|_| MalformedData::new(format!("`{key}` {value} is out of range")))
 }
@@ -149,9 +150,9 @@ impl ChainState {
             epoch_began: json.opt_long("epoch_began")?.map(TimestampMs),
             sync,
             batch_end: batch_end.map(Offset),
-            next_op: count(json, "next_op")?,
+            next_op: read_u32(json, "next_op")?,
             notify: json.bool("notify")?,
-            projection: count(json, "projection")?,
+            projection: read_u32(json, "projection")?,
             restored: json.has("restored") && json.bool("restored")?,
             recreated: json.has("recreated") && json.bool("recreated")?,
         }))
@@ -166,6 +167,7 @@ impl ChainState {
             SyncState::Overruling => "overruling",
             SyncState::Done => "done",
         };
+
         let json = json.object("quorum", quorum).int("epoch_zk_version", self.epoch_zk_version.0);
         let json = match self.epoch_began {
             Some(began) => json.int("epoch_began", began.0),

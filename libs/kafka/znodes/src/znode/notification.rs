@@ -114,8 +114,8 @@ pub fn decode_extended_acl_change(data: &[u8]) -> Result<(PatternType, ResourceT
 
 /// Kafka 2.4 writes the directory's name (`TransactionalId`), 3.9 the name of the enum's constant (`TRANSACTIONAL_ID`).
 fn resource_type(name: &str) -> Option<ResourceType> {
-    let present = ResourceType::ALL.into_iter().find(|resource| resource.notification_name() == name);
-    present.or_else(|| ResourceType::from_directory(name))
+    let by_constant = ResourceType::ALL.into_iter().find(|resource| resource.notification_name() == name);
+    by_constant.or_else(|| ResourceType::from_directory(name))
 }
 
 #[cfg(test)]

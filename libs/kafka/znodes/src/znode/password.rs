@@ -60,6 +60,7 @@ impl fmt::Debug for PasswordSecret {
     }
 }
 
+// The names of the parameters that Kafka stores with an encrypted password.
 const KEY_FACTORY: &str = "keyFactoryAlgorithm";
 const CIPHER: &str = "cipherAlgorithm";
 const KEY_LENGTH: &str = "keyLength";
@@ -184,6 +185,7 @@ struct EncryptionScheme<'a> {
     salt: &'a [u8],
     iterations: u32,
     secret: &'a [u8],
+    /// The initialization vector, of which GCM uses only the first bytes.
     block: CipherBlock,
 }
 
@@ -230,19 +232,21 @@ pub fn decode(encoded: &str, secret: &PasswordSecret) -> Result<String, Malforme
 /// with another secret, or in a way that is not supported. Check this before writing, because overwriting such a
 /// password destroys it for the brokers.
 pub(crate) fn undecryptable(config: &ConfigZnode, secret: Option<&PasswordSecret>) -> BTreeMap<String, MalformedData> {
-    let passwords = config.0.iter().filter(|(key, _)| is_password_key(key));
-    let refused = passwords.filter_map(|(key, text)| {
-        let parameters = CipherParameters::parse(text).ok()?;
-        let reason = match secret {
-            Some(secret) => parameters.decode(secret).err()?,
-            None => no_secret(),
+    let mut reasons = BTreeMap::new();
+    for (key, text) in config.0.iter().filter(|(key, _)| is_password_key(key)) {
+        let Ok(parameters) = CipherParameters::parse(text) else { continue };
+        let decrypted = match secret {
+            Some(secret) => parameters.decode(secret),
+            None => Err(no_secret()),
         };
-        Some((key.clone(), reason))
-    });
-    refused.collect()
+        if let Err(reason) = decrypted {
+            reasons.insert(key.clone(), reason);
+        }
+    }
+    reasons
 }
 
-/// The reason if a password is encrypted and no secret is configured.
+/// The error for a password that is encrypted while no secret is configured.
 pub(crate) fn no_secret() -> MalformedData {
     MalformedData::new("the value is encrypted: set password.encoder.secret to the one that the brokers have")
 }
@@ -268,8 +272,8 @@ struct CipherParameters<'t> {
 }
 
 impl<'t> CipherParameters<'t> {
-    /// Parses comma-separated `name:value` pairs in any order. A name may contain colons, so the last one separates the
-    /// two.
+    /// Parses comma-separated `name:value` pairs in any order. A name may contain colons, so each pair is split at its
+    /// last colon.
     fn parse(encoded: &'t str) -> Result<Self, MalformedData> {
         let pairs: BTreeMap<&str, &str> = encoded
             .split(',')
@@ -383,7 +387,7 @@ impl KeyFactory {
         }
     }
 
-    /// Java ignores case.
+    /// The factory with this name. Case is ignored, as in Java.
     fn of(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|factory| factory.name().eq_ignore_ascii_case(name))
     }
@@ -454,7 +458,7 @@ impl CipherMode {
         }
     }
 
-    /// Java ignores case.
+    /// The mode with this name. Case is ignored, as in Java.
     fn of(cipher: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mode| mode.name().eq_ignore_ascii_case(cipher))
     }

@@ -9,8 +9,8 @@ use super::acl::{PatternType, ResourceType};
 
 /// `/controller`.
 pub const CONTROLLER: &str = "/controller";
-/// The child that [`CONTROLLER`] has while our controllers govern. ZooKeeper does not delete a znode with children, so
-/// `delete /controller`, the usual way to get a new controller in ZooKeeper mode, fails.
+/// The child that [`CONTROLLER`] has while our controllers hold the role. ZooKeeper does not delete a znode with
+/// children, so `delete /controller`, the usual way to get a new controller in ZooKeeper mode, fails.
 pub const CONTROLLER_GUARD: &str = "/controller/zk2kraft";
 /// `/controller_epoch`.
 pub const CONTROLLER_EPOCH: &str = "/controller_epoch";
@@ -173,11 +173,7 @@ pub fn ip(znode: &str) -> String {
 
 /// The directory of the resources of one type.
 pub fn acl_directory(pattern: PatternType, resource: ResourceType) -> String {
-    let root = match pattern {
-        PatternType::Literal => LITERAL_ACLS,
-        PatternType::Prefixed => PREFIXED_ACLS,
-    };
-    format!("{root}/{}", resource.directory())
+    format!("{}/{}", acl_root(pattern), resource.directory())
 }
 
 /// The znode of one access control resource.
@@ -220,7 +216,7 @@ pub fn containers() -> impl Iterator<Item = String> {
         LITERAL_ACLS,
     ])
     .chain(directories(PatternType::Literal))
-    .chain(fixed(&[ACL_CHANGES, "/kafka-acl-extended", PREFIXED_ACLS]))
+    .chain(fixed(&[ACL_CHANGES, EXTENDED_ACLS, PREFIXED_ACLS]))
     .chain(directories(PatternType::Prefixed))
     .chain(fixed(&[EXTENDED_ACL_CHANGES, PRODUCER_IDS, LOG_DIR_EVENTS]))
 }
@@ -374,7 +370,7 @@ impl<'p> ZnodeKind<'p> {
     }
 
     fn of_topic(parts: &[&'p str]) -> Self {
-        let number = |text: &str| {
+        let parse_partition = |text: &str| {
             let id = text.parse().ok().map(PartitionId)?;
             let is_canonical = id.0 >= 0 && id.to_string() == text;
             if is_canonical { Some(id) } else { None }
@@ -382,8 +378,8 @@ impl<'p> ZnodeKind<'p> {
         match *parts {
             [topic] => Self::Topic(topic),
             [topic, "partitions"] => Self::Partitions(topic),
-            [topic, "partitions", partition] if let Some(id) = number(partition) => Self::Partition(topic, id),
-            [topic, "partitions", partition, "state"] if let Some(id) = number(partition) => {
+            [topic, "partitions", partition] if let Some(id) = parse_partition(partition) => Self::Partition(topic, id),
+            [topic, "partitions", partition, "state"] if let Some(id) = parse_partition(partition) => {
                 Self::PartitionState(topic, id)
             }
             _ => Self::Unknown,

@@ -84,6 +84,7 @@ pub fn java_double(value: f64) -> String {
     let exponent: i32 = exponent.parse().unwrap_or_default();
     let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
 
+    // Java uses plain notation from 10^-3 (inclusive) to 10^7 (exclusive), and scientific notation otherwise.
     let text = match exponent {
         0..=6 => {
             let whole_digits = exponent.unsigned_abs() as usize + 1;
@@ -119,11 +120,12 @@ pub fn parse(text: &str) -> Option<f64> {
     if unsigned == "Infinity" {
         return Some(sign * f64::INFINITY);
     }
+
     let number = unsigned.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(unsigned);
-    let decimal = number.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte));
+    let is_decimal = number.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte));
     // Java refuses a second sign, but Rust would accept it here.
-    let signed = number.starts_with(['+', '-']);
-    if !decimal || signed {
+    let has_second_sign = number.starts_with(['+', '-']);
+    if !is_decimal || has_second_sign {
         return None;
     }
     number.parse::<f64>().ok().map(|value| sign * value)

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use metadata_core::id::TimestampMs;
 
-use super::acl::principal;
+use super::acl::check_principal;
 use super::json::{JsonObject, ObjectWriter};
 use super::{MalformedData, name};
 
@@ -27,9 +27,9 @@ pub struct TokenZnode {
 }
 
 /// Decodes a principal, which is sanitised inside the JSON too.
-fn stored_principal(text: &str) -> Result<String, MalformedData> {
+fn decode_principal(text: &str) -> Result<String, MalformedData> {
     let decoded = name::desanitise(text)?;
-    principal(&decoded)?;
+    check_principal(&decoded)?;
     Ok(decoded)
 }
 
@@ -45,16 +45,16 @@ impl TokenZnode {
         if !(1..=3).contains(&version) {
             return Err(MalformedData::new(format!("version {version} is unknown, expected 1 to 3")));
         }
-        let owner = stored_principal(json.string("owner")?)?;
+        let owner = decode_principal(json.string("owner")?)?;
         let requester = match version {
-            3 => stored_principal(json.string("tokenRequester")?)?,
+            3 => decode_principal(json.string("tokenRequester")?)?,
             _ => owner.clone(),
         };
         Ok(Self {
             token_id: json.string("tokenId")?.to_owned(),
             owner,
             requester,
-            renewers: json.strings("renewers")?.into_iter().map(stored_principal).collect::<Result<_, _>>()?,
+            renewers: json.strings("renewers")?.into_iter().map(decode_principal).collect::<Result<_, _>>()?,
             issue_timestamp: TimestampMs(json.long("issueTimestamp")?),
             max_timestamp: TimestampMs(json.long("maxTimestamp")?),
             expiry_timestamp: TimestampMs(json.long("expiryTimestamp")?),
@@ -67,9 +67,10 @@ impl TokenZnode {
         let renewers: Vec<String> = self.renewers.iter().map(|renewer| name::sanitise(renewer)).collect();
         let begin =
             |version: i32| ObjectWriter::new().int("version", version).string("owner", &name::sanitise(&self.owner));
-        let principals = match self.requester == self.owner {
-            true => begin(1),
-            false => begin(3).string("tokenRequester", &name::sanitise(&self.requester)),
+        let principals = if self.requester == self.owner {
+            begin(1)
+        } else {
+            begin(3).string("tokenRequester", &name::sanitise(&self.requester))
         };
         principals
             .strings("renewers", renewers.iter().map(String::as_str))

@@ -33,20 +33,21 @@ pub struct TopicZnode {
 
 type ReplicasByPartition = BTreeMap<PartitionId, Vec<NodeId>>;
 
-fn replicas(json: &JsonObject, key: &str) -> Result<ReplicasByPartition, MalformedData> {
+/// Decodes the map under `key`, from partition numbers to lists of brokers.
+fn decode_replica_map(json: &JsonObject, key: &str) -> Result<ReplicasByPartition, MalformedData> {
     let Some(map) = json.opt_object(key)? else { return Ok(ReplicasByPartition::new()) };
     let lists = map.ints_map().map_err(|error| MalformedData::new(format!("in `{key}`: {error}")))?;
-    lists
-        .into_iter()
-        .map(|(partition, ids)| {
-            // Only the canonical spelling is accepted, because `1` and `01` would be two keys for the same partition.
-            let id =
-                partition.parse().ok().filter(|id: &i32| *id >= 0 && id.to_string() == partition).ok_or_else(|| {
-                    MalformedData::new(format!("in `{key}`: {partition:?} is not a partition number"))
-                })?;
-            Ok((PartitionId(id), ids.into_iter().map(NodeId).collect()))
-        })
-        .collect()
+
+    let mut replicas = ReplicasByPartition::new();
+    for (partition, ids) in lists {
+        // Only the canonical spelling is accepted, because `1` and `01` would be two keys for the same partition.
+        let is_canonical = |number: &i32| *number >= 0 && number.to_string() == partition;
+        let Some(number) = partition.parse::<i32>().ok().filter(is_canonical) else {
+            return Err(MalformedData::new(format!("in `{key}`: {partition:?} is not a partition number")));
+        };
+        replicas.insert(PartitionId(number), ids.into_iter().map(NodeId).collect());
+    }
+    Ok(replicas)
 }
 
 impl TopicZnode {
@@ -64,9 +65,10 @@ impl TopicZnode {
                 Some(TopicId(text.parse().map_err(|error| MalformedData::new(format!("in `topic_id`: {error}")))?))
             }
         };
-        let mut adding = replicas(&json, "adding_replicas")?;
-        let mut removing = replicas(&json, "removing_replicas")?;
-        let partitions: BTreeMap<PartitionId, ReplicaAssignment> = replicas(&json, "partitions")?
+
+        let mut adding = decode_replica_map(&json, "adding_replicas")?;
+        let mut removing = decode_replica_map(&json, "removing_replicas")?;
+        let partitions: BTreeMap<PartitionId, ReplicaAssignment> = decode_replica_map(&json, "partitions")?
             .into_iter()
             .map(|(partition, replicas)| {
                 let assignment = ReplicaAssignment {

@@ -33,18 +33,25 @@ pub struct MachineChange {
     pub(crate) steps: Vec<MachineStep>,
 }
 
-/// The restart of a broker with other files.
+/// A reading of a machine's clock, with which a deadline on our clock can be converted to that machine's time.
+#[derive(Clone, Copy)]
+pub(crate) struct ClockReading {
+    /// What the machine's clock showed, in seconds since 1970.
+    pub(crate) unix_seconds: u64,
+    /// When we received the reading. The machine's clock had reached `unix_seconds` by then.
+    pub(crate) received_at: Instant,
+}
+
+/// The restart of a broker with different files.
 pub struct BrokerRestart {
-    /// Its steps come before the stop. Its script has the variables of `switch.sh`.
+    /// The checks and the steps before the broker is stopped. Its script has the variables of `switch.sh`.
     pub(crate) preparation: MachineChange,
     pub(crate) stop: String,
     /// Fails if the stopped broker must not be started with the new files.
     pub(crate) check_after_stop: Option<ShellCommand>,
     pub(crate) steps_after_stop: Vec<MachineStep>,
     pub(crate) start: String,
-    /// A reading of the machine's clock in seconds since 1970, and an instant of our clock by which it had reached that
-    /// value.
-    pub(crate) clock: (u64, Instant),
+    pub(crate) clock: ClockReading,
 }
 
 /// Changes the machines, or leaves that to the operator.

@@ -79,7 +79,7 @@ pub struct OperatorTasks {
 }
 
 /// A test that succeeds if the action has nothing left to do.
-fn render_test(action: &StepAction) -> ShellCommand {
+fn render_is_done_test(action: &StepAction) -> ShellCommand {
     match action {
         StepAction::CreateUser(name) => shell_command!("is_user {}", name),
         StepAction::CreateFolder { path, .. } => shell_command!("[ -d {} ]", path),
@@ -109,7 +109,7 @@ fn render_inspection(change: &MachineChange, steps: &[&MachineStep]) -> ShellScr
         script = script.then(shell_command!(
             "if {{ {}; }} && ! {{ {}; }}; then {}; fi",
             condition,
-            render_test(&step.action),
+            render_is_done_test(&step.action),
             report
         ));
     }
@@ -149,7 +149,7 @@ impl PendingTask {
         }
     }
 
-    /// Adds the step with this number in the inspection, if it is due.
+    /// Adds `step` if the inspection's `output` reports it as due. `number` is its position in that inspection.
     fn add_step(&mut self, number: usize, step: &MachineStep, output: &ScriptOutput) -> Result<(), Failure> {
         if !is_due(number, output) {
             return Ok(());
@@ -161,6 +161,7 @@ impl PendingTask {
                 if !output.has(&format!("folder-{number}")) {
                     self.add_folder(locate_parent(path), &FileRights::of_root("755"), output);
                 }
+
                 let bytes = match content {
                     FileContent::Bytes(bytes) => bytes.clone(),
                     FileContent::CopyOf(original) => match output.bytes(&format!("content-{number}")) {
@@ -170,6 +171,7 @@ impl PendingTask {
                     FileContent::Program { local_path, .. } => std::fs::read(local_path)
                         .map_err(|error| Failure::failed("this program's file can't be read").because(&error))?,
                 };
+
                 let source = self.name_source(path)?;
                 self.files.insert(source.clone(), bytes);
                 self.task.steps.push(OperatorStep::Copy {
@@ -247,6 +249,7 @@ impl MachineChanger for OperatorTasks {
             }
             pending.add_step(number, step, &output)?;
         }
+
         if !is_needed {
             return Ok(output);
         }
@@ -286,10 +289,13 @@ impl MachineChanger for OperatorTasks {
         for (number, step) in numbered.by_ref().take(change.steps.len()) {
             pending.add_step(number, step, &output)?;
         }
+
         pending.add_command(&restart.stop);
         if is_running {
             pending.add_command(&render_wait_for_end(&output.text("running"), &change.machine.host)?);
         }
+
+        // If a check must follow the stop, the task ends here. The next run makes that check, and hands out the rest.
         if is_running && restart.check_after_stop.is_some() {
             pending.task.purpose =
                 format!("{}: stop it first, so that its log directories can be checked", change.purpose);
@@ -322,7 +328,9 @@ fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failu
     let host = &restart.preparation.machine.host;
     let old_process = parse_process(&output.nested("old-process").unwrap_or_default());
     let journal = redact_output(&output.text("journal"), &old_process);
-    // The operator may have stopped short of the reload, without which the old release would start.
+
+    // The advice repeats systemd's reload, because the operator may have skipped it, and the old release would then
+    // start again.
     let mut commands = Vec::new();
     for step in &restart.steps_after_stop {
         if let StepAction::FollowUp(command) = &step.action {
@@ -330,6 +338,7 @@ fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failu
         }
     }
     commands.push(&restart.start);
+
     let mut failure = Failure::failed(format!("the broker on {host} has its new files, but does not run"));
     if !journal.is_empty() {
         failure = failure.why(journal);

@@ -23,8 +23,17 @@ fn name_owner(rights: &FileRights) -> ShellCommand {
     }
 }
 
-/// The command that writes a file. If `is_staged`, the file keeps a temporary name until its step commits it.
-fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_staged: bool) -> ShellCommand {
+/// When a written file gets its final name.
+#[derive(Clone, Copy)]
+enum WriteMode {
+    /// At once.
+    Direct,
+    /// When its step commits it. Until then it has a temporary name.
+    Staged,
+}
+
+/// The command that writes a file.
+fn render_write(path: &str, rights: &FileRights, content: &FileContent, mode: WriteMode) -> ShellCommand {
     let (reading, encoded) = match content {
         FileContent::Bytes(bytes) => (ShellCommand::default(), shell_command!("{}", encode(bytes))),
         FileContent::CopyOf(other) => (
@@ -35,13 +44,16 @@ fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_sta
             return shell_command!("check_program {0} {1}; sync {0}; mv {0} {2}", temporary_path, checksum, path);
         }
     };
+
     // The model is used only within its own folder, because in another folder a different user may do the writing.
     let model = rights.model.as_ref().filter(|model| locate_parent(model) == locate_parent(path));
-    let writing = match (model, is_staged) {
-        (Some(model), true) => shell_command!("stage_like {} {} {}", path, model, encoded),
-        (Some(model), false) => shell_command!("put_like {} {} {}", path, model, encoded),
-        (None, true) => shell_command!("stage {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
-        (None, false) => shell_command!("put {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
+    let writing = match (model, mode) {
+        (Some(model), WriteMode::Staged) => shell_command!("stage_like {} {} {}", path, model, encoded),
+        (Some(model), WriteMode::Direct) => shell_command!("put_like {} {} {}", path, model, encoded),
+        (None, WriteMode::Staged) => {
+            shell_command!("stage {} {} {} {}", path, name_owner(rights), rights.mode, encoded)
+        }
+        (None, WriteMode::Direct) => shell_command!("put {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
     };
     shell_command!("{}{}", reading, writing)
 }
@@ -84,7 +96,9 @@ impl MachineChange {
         let mut script = begin_script(self);
         for step in &self.steps {
             let command = match &step.action {
-                StepAction::WriteFile { path, rights, content } => render_writing(path, rights, content, false),
+                StepAction::WriteFile { path, rights, content } => {
+                    render_write(path, rights, content, WriteMode::Direct)
+                }
                 other => render_action(other),
             };
             script = add_step(script, step, command);
@@ -101,16 +115,19 @@ fn render_restart(restart: &BrokerRestart, last_second: u64) -> ShellScript {
         begin_script(&restart.preparation).then(shell_command!("require_turn {}", last_second.to_string()));
     for step in steps_before_stop.iter().chain(&restart.steps_after_stop) {
         if let StepAction::WriteFile { path, rights, content } = &step.action {
-            script = add_step(script, step, render_writing(path, rights, content, true));
+            script = add_step(script, step, render_write(path, rights, content, WriteMode::Staged));
         }
     }
+
     for step in steps_before_stop {
         script = add_step(script, step, render_action(&step.action));
     }
+
     script = script.with_command("stop", &restart.stop).then(shell_command!("stop_broker"));
     if let Some(check) = &restart.check_after_stop {
         script = script.then(check.clone());
     }
+
     for step in &restart.steps_after_stop {
         script = add_step(script, step, render_action(&step.action));
     }
@@ -134,11 +151,11 @@ impl MachineChanger for RootShell {
 
     async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
         // The deadline is in the machine's own time, so its clock need not agree with ours.
-        let (second, read_at) = restart.clock;
-        let last_second = match stop_by.checked_duration_since(read_at) {
-            Some(time_left) => second + time_left.as_secs(),
+        let last_second = match stop_by.checked_duration_since(restart.clock.received_at) {
+            Some(time_left) => restart.clock.unix_seconds + time_left.as_secs(),
             None => 0,
         };
+
         let script = render_restart(restart, last_second);
         let advise =
             |failure: Failure| failure.next("fix that, then run the same command again: it goes on with this broker");

@@ -12,7 +12,8 @@ pub(crate) struct FileRights {
     pub(crate) group: Option<String>,
     /// In octal digits, such as `600`.
     pub(crate) mode: String,
-    /// The file on the machine that has these rights. Within one folder our own shell copies its access list too.
+    /// The file on the machine from which these rights were read. If the new file is in the same folder, our own shell
+    /// copies that file's access list too.
     pub(crate) model: Option<String>,
 }
 
@@ -47,7 +48,7 @@ pub(crate) enum StepAction {
     CreateUser(String),
     /// Creates a folder, unless it exists.
     CreateFolder { path: String, rights: FileRights },
-    /// Creates or replaces a file at once, with the folders above it.
+    /// Creates or replaces a file atomically, and creates the folders above it.
     WriteFile { path: String, rights: FileRights, content: FileContent },
     /// Deletes a file, or a folder with all that is in it.
     Remove(String),
@@ -97,7 +98,7 @@ impl MachineStep {
     }
 }
 
-/// The folder that has this file.
+/// The folder that contains this file.
 pub(crate) fn locate_parent(path: &str) -> &str {
     match path.rsplit_once('/') {
         Some(("", _)) | None => "/",

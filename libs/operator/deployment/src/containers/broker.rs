@@ -17,7 +17,7 @@ use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use metadata_core::shell_command;
 use rollout::port::ClientReading;
 
-use super::pitfalls::{IMAGE_VOLUME, meets_image_volume};
+use super::pitfalls::{IMAGE_VOLUME, conflicts_with_image_volume};
 use super::{FUNCTIONS, TriedImage};
 use crate::change::{MachineChange, MachineChanger as _, MachineStep, RootShell};
 use crate::hosts::broker_files::LogFiles;
@@ -53,7 +53,7 @@ pub struct ContainerDefinition {
     /// The mounts that an init container fills. A file there that is older than the container will be in the next one
     /// too.
     pub prepared_mounts: Vec<String>,
-    /// The address of its node, if it is a pod's.
+    /// The address of the Kubernetes node, if the container is in a pod.
     pub node_address: Option<String>,
     /// Its environment variables. The value is empty here if the definition takes it from elsewhere.
     pub variables: BTreeMap<String, String>,
@@ -111,8 +111,8 @@ fn name_copies(originals: BTreeMap<String, Vec<u8>>) -> (CopiedPaths, BTreeMap<S
     (copied, copies)
 }
 
-/// The paths that were last changed before the time `created`. Each line of `changed` has a time, a tab and a path. The times are as
-/// `stat` prints them in UTC, so they sort as texts.
+/// The paths that were last changed before the time `created`. Each line of `changed` has a time, a tab and a path. The
+/// times are as `stat` prints them in UTC, so they can be compared as strings.
 fn list_older_files<'a>(changed: &'a str, created: &str) -> Vec<&'a str> {
     let mut older = Vec::new();
     for (time, path) in changed.lines().filter_map(|line| line.split_once('\t')) {
@@ -210,7 +210,8 @@ impl ContainerBroker {
         Ok(LogFiles::parse(&output, &dirs))
     }
 
-    /// Takes these steps in its container. Kafka reads `meta.properties` only at its start, so the broker may run.
+    /// Carries out these steps in its container. The broker may keep running, because Kafka reads `meta.properties`
+    /// only at its start.
     pub(crate) async fn change(&self, purpose: &str, steps: Vec<MachineStep>) -> Result<(), Failure> {
         let change = MachineChange {
             machine: self.found.machine.clone(),
@@ -294,17 +295,17 @@ impl ContainerBroker {
             }
         }
 
-        let written = self.found.config.log_dirs();
-        let is_lasting =
-            |dir: &&PathBuf| written.contains(dir) && is_within(&dir.to_string_lossy(), &definition.lasting_mounts);
+        let configured_dirs = self.found.config.log_dirs();
         for dir in &dirs {
             let path = dir.display();
-            if !is_lasting(&dir) {
+            let outlives_container =
+                configured_dirs.contains(dir) && is_within(&dir.to_string_lossy(), &definition.lasting_mounts);
+            if !outlives_container {
                 troubles.push((
                     format!("{path} is not on a volume, or log.dirs does not name it by that path, so a new container would not have it"),
                     "don't replace that container: move the data first, as in docs/guides/troubleshooting.md#log_directory-in-a-container".to_owned(),
                 ));
-            } else if meets_image_volume(dir, &definition.mounts) {
+            } else if conflicts_with_image_volume(dir, &definition.mounts) {
                 troubles.push((
                     format!(
                         "Apache's image puts a volume of its own at {IMAGE_VOLUME}, which would hide or disturb {path}"
@@ -354,11 +355,13 @@ impl ContainerBroker {
             let named =
                 texts.iter().flat_map(|text| list_named_paths(text)).filter(|path| !originals.contains_key(*path));
             let paths = self.select_ephemeral(named.map(str::to_owned).collect(), definition).await?;
+
             let mut reading = shell_command!(":");
             for (number, path) in paths.iter().enumerate() {
                 reading += shell_command!("; read_named_file file-{} {}", number, path);
             }
             let output = self.call("read the files that the broker names", reading).await?;
+
             texts.clear();
             for (number, path) in paths.into_iter().enumerate() {
                 if let Some(bytes) = output.bytes(&format!("file-{number}")) {
@@ -384,8 +387,11 @@ impl ContainerBroker {
         definition: &ContainerDefinition,
         [added, dropped]: [&[String]; 2],
     ) -> Result<ContainerFiles, Failure> {
-        let options =
-            self.process.options().into_iter().filter(|option| !dropped.iter().any(|begin| option.starts_with(begin)));
+        let options = self
+            .process
+            .options()
+            .into_iter()
+            .filter(|option| !dropped.iter().any(|prefix| option.starts_with(prefix)));
         let values = new.iter().chain(self.found.config.written().iter()).map(|(_, value)| value);
         let texts = Vec::from_iter(options.chain(values).map(str::to_owned));
         let NamedFiles { originals, too_large } = self.read_named_files(texts, definition).await?;
@@ -401,6 +407,7 @@ impl ContainerBroker {
         for (key, value) in new.iter() {
             settings = settings.with(key, copied.redirect(value));
         }
+
         let listeners =
             Vec::from_iter(new.iter().filter(|(key, _)| ["listeners", "advertised.listeners"].contains(key)));
         let passing_name = if definition.keeps_name { None } else { Some(self.host_name.as_str()) };

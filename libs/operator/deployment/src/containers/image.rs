@@ -77,14 +77,14 @@ impl TriedImage {
             facts.faults.retain(|fault| !matches!(fault, MachineFault::ConfigRefused(_)));
             facts.faults.push(MachineFault::NotChecked("its new file, because that has config.providers".to_owned()));
         }
-        facts.faults.extend(output.text("missing").lines().map(|name| {
-            MachineFault::Unusable {
+        for name in output.text("missing").lines() {
+            facts.faults.push(MachineFault::Unusable {
                 cause: format!("the new image lacks {name}, which its options, its settings or a probe name"),
                 remedy:
                     "build an image that has it, or change the container's definition so that it no longer needs it"
                         .to_owned(),
-            }
-        }));
+            });
+        }
 
         let mut stores = files.settings.iter().filter(|(key, _)| key.ends_with("store.location"));
         let has_copied_store = stores.any(|(_, path)| files.copies.keys().any(|copy| path.ends_with(copy)));
@@ -95,6 +95,7 @@ impl TriedImage {
                     .to_owned(),
             });
         }
+
         if output.has("refused-options") {
             facts.faults.push(MachineFault::Unusable {
                 cause: format!(

@@ -1,5 +1,5 @@
-//! What compose and Kubernetes have in common: a broker is read in its running container (`broker`), and the new image is tried in another
-//! one (`image`). Nothing is concluded from variables, or from the name of an image.
+//! What compose and Kubernetes have in common: a broker is read in its running container (`broker`), and the new image
+//! is tested in a separate one (`image`). We never infer a setting from environment variables or from an image's name.
 
 mod broker;
 mod image;

@@ -2,14 +2,16 @@
 
 use std::path::Path;
 
-/// The `VOLUME` of `apache/kafka`. Docker and containerd mount an empty one there, unless the container has one at exactly that path.
+/// The `VOLUME` of `apache/kafka`. Docker and containerd mount an empty volume there, unless the container has a mount
+/// at exactly that path.
 pub(super) const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
 
 /// Whether [`IMAGE_VOLUME`] would hide a log directory, or appear inside it as a folder, which Kafka refuses.
-pub(super) fn meets_image_volume(log_dir: &Path, mounts: &[String]) -> bool {
+pub(super) fn conflicts_with_image_volume(log_dir: &Path, mounts: &[String]) -> bool {
     let volume = Path::new(IMAGE_VOLUME);
-    let is_hidden = log_dir.starts_with(volume)
-        && !mounts.iter().map(Path::new).any(|mount| mount.starts_with(volume) && log_dir.starts_with(mount));
+    let has_own_mount =
+        mounts.iter().map(Path::new).any(|mount| mount.starts_with(volume) && log_dir.starts_with(mount));
+    let is_hidden = log_dir.starts_with(volume) && !has_own_mount;
     is_hidden || volume.parent() == Some(log_dir)
 }
 
@@ -72,7 +74,11 @@ mod tests {
             ("/var/lib/kafka/data-0", "/var/lib/kafka", false),
             ("/bitnami/kafka/data", "/bitnami/kafka", false),
         ] {
-            assert_eq!(meets_image_volume(Path::new(log_dir), &[mount.to_owned()]), meets, "{log_dir} on {mount}");
+            assert_eq!(
+                conflicts_with_image_volume(Path::new(log_dir), &[mount.to_owned()]),
+                meets,
+                "{log_dir} on {mount}"
+            );
         }
     }
 

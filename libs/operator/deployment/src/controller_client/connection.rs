@@ -21,6 +21,9 @@ const REMOTE_STATUS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to read the errors of a command that has failed.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How much of those errors is read.
+const STDERR_BYTES_MAX: u64 = 4096;
+
 /// One controller of `zk2kraft.toml`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RemoteController {
@@ -80,6 +83,7 @@ async fn ask_remote<T: DeserializeOwned>(
             ControlRequest::Status => timeout(REMOTE_STATUS_TIMEOUT, ask_over(stream, request, &mut progress)).await,
             _ => Ok(ask_over(stream, request, &mut progress).await),
         };
+
         return match answer {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(NoAnswer::Failed(failure))) => Err(failure),
@@ -88,7 +92,8 @@ async fn ask_remote<T: DeserializeOwned>(
                 if LOGINS.wait_for_retry(&stderr, &mut failures).await {
                     continue;
                 }
-                let failure = not_reached(host, command, &reason, stderr);
+
+                let failure = describe_no_answer(host, command, &reason, stderr);
                 if !request.survives_disconnect() {
                     return Err(failure);
                 }
@@ -98,13 +103,13 @@ async fn ask_remote<T: DeserializeOwned>(
             }
             Err(_) => {
                 let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());
-                Err(not_reached(host, command, &reason, String::new()))
+                Err(describe_no_answer(host, command, &reason, String::new()))
             }
         };
     }
 }
 
-fn not_reached(host: &str, command: &str, reason: &str, stderr: String) -> Failure {
+fn describe_no_answer(host: &str, command: &str, reason: &str, stderr: String) -> Failure {
     let failure = Failure::failed(format!("the controller at {host} did not answer")).why(reason);
     let failure = if stderr.is_empty() { failure } else { failure.whys(stderr.lines().map(str::to_owned)) };
     failure.next(format!(
@@ -117,7 +122,7 @@ async fn read_stderr(child: &mut Child) -> String {
     let mut bytes = Vec::new();
     if let Some(stderr) = child.stderr.take() {
         // The command may keep stderr open after it has failed, hence the timeout.
-        _ = timeout(STDERR_TIMEOUT, stderr.take(4096).read_to_end(&mut bytes)).await;
+        _ = timeout(STDERR_TIMEOUT, stderr.take(STDERR_BYTES_MAX).read_to_end(&mut bytes)).await;
     }
     String::from_utf8_lossy(&bytes).trim().to_owned()
 }

@@ -16,7 +16,7 @@ pub(crate) use self::connection::RemoteController;
 use crate::setup::MigrationFile;
 
 /// How long an election may take.
-const ELECTED_WITHIN: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The controllers of `zk2kraft.toml`. It remembers the last leader, so that not every request has to look for it.
 pub struct ControllerClient {
@@ -50,8 +50,8 @@ impl ControllerClient {
     ) -> Result<T, Failure> {
         // The cached leader may be an hour old. So a request that goes on after a disconnect skips the cache, and is
         // only sent to a controller that has just said that it leads.
-        let known = self.cached_leader.lock().clone();
-        if let Some(leader) = known
+        let cached = self.cached_leader.lock().clone();
+        if let Some(leader) = cached
             && !request.survives_disconnect()
         {
             match leader.ask_with_progress(request, &mut progress).await {
@@ -63,6 +63,7 @@ impl ControllerClient {
                 }
             }
         }
+
         let leader = self.find_leader().await?;
         let answer = leader.ask_with_progress(request, progress).await;
         *self.cached_leader.lock() = if answer.is_ok() { Some(leader) } else { None };
@@ -75,8 +76,9 @@ impl ControllerClient {
             let controller = RemoteController::new(&self.file, id, host);
             statuses.push(async move { (controller.ask::<StatusReport>(&ControlRequest::Status).await, controller) });
         }
+
         let mut reasons = Vec::new();
-        // The first that leads will do, because another machine may be off and answer late.
+        // Return as soon as the leader has answered, because a machine that is off would keep us waiting.
         while let Some((status, controller)) = statuses.next().await {
             let host = controller.host();
             match status {
@@ -92,6 +94,7 @@ impl ControllerClient {
                 Err(failure) => reasons.push(format!("{host}: {failure}")),
             }
         }
+
         reasons.sort();
         Err(Failure::blocked("no controller leads").whys(reasons).next(
             "`zk2kraft status` shows the state of each machine; `zk2kraft migrate` installs and starts the controllers",
@@ -108,12 +111,16 @@ impl ControllerClient {
             }
             leader => leader?,
         };
+
         loop {
             let answer = leader.ask::<TakeoverReport>(request).await;
             // If there was no answer, the next leader continues by itself, so we ask that one. A refusal counts as an
             // answer.
-            let is_unanswered = matches!(&answer, Err(failure) if failure.exit() != ExitStatus::Blocked);
-            if !is_unanswered {
+            let is_answered = match &answer {
+                Ok(_) => true,
+                Err(failure) => failure.exit() == ExitStatus::Blocked,
+            };
+            if is_answered {
                 return answer;
             }
             match self.wait_for_next_leader(Some(&leader)).await {
@@ -125,7 +132,7 @@ impl ControllerClient {
 
     /// The leader, if one other than `before` is elected in time.
     async fn wait_for_next_leader(&self, before: Option<&RemoteController>) -> Option<RemoteController> {
-        let deadline = Instant::now() + ELECTED_WITHIN;
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         while Instant::now() < deadline {
             match self.find_leader().await {
                 Ok(leader) if Some(&leader) != before => return Some(leader),

@@ -26,6 +26,7 @@ use super::inspection::{add_conditions, describe_failure, try_ports};
 use super::log_listing::{is_volatile, read_log_directory};
 use super::refusal_log::list_summaries;
 use super::release_smoke_test::ReleaseSmokeTest;
+use crate::change::ClockReading;
 use crate::machine::{InstalledRelease, ScriptOutput, ShellScript};
 use crate::monitoring::advise_on_monitoring;
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
@@ -56,9 +57,7 @@ pub struct BrokerHost<'a> {
     pub clients: RefCell<Option<ClientReading>>,
     /// Set if its service depends on ZooKeeper's, so that stopping ZooKeeper would stop the broker too.
     zookeeper_dependency: Option<Failure>,
-    /// A reading of the machine's clock in seconds since 1970, and an instant of our clock by which it had reached that
-    /// value.
-    pub(super) clock: (u64, Instant),
+    pub(super) clock: ClockReading,
 }
 
 impl<'a> BrokerHost<'a> {
@@ -74,7 +73,7 @@ impl<'a> BrokerHost<'a> {
         let kraft_config = file.brokers.kraft_config_of(id);
         let found = BrokerMachine::read_either(place.machine.clone(), identity, Some(&place.config), &kraft_config)
             .await
-            .map_err(|failure| place.doubt(failure))?;
+            .map_err(|failure| place.suggest_other_host(failure))?;
         place.check_id(&found.config)?;
 
         let script = found.introduce_to(begin_script(file, id)).then(shell_command!("read_service"));
@@ -90,7 +89,7 @@ impl<'a> BrokerHost<'a> {
             smoke_test: RefCell::default(),
             clients: RefCell::default(),
             zookeeper_dependency: None,
-            clock: (0, Instant::now()),
+            clock: ClockReading { unix_seconds: 0, received_at: Instant::now() },
         };
         broker.read_clock(&output);
         broker.zookeeper_dependency = place.find_zookeeper_dependency(&output);
@@ -99,7 +98,8 @@ impl<'a> BrokerHost<'a> {
     }
 
     pub(super) fn read_clock(&mut self, output: &ScriptOutput) {
-        self.clock = (output.text("clock").parse().unwrap_or_default(), Instant::now());
+        let unix_seconds = output.text("clock").parse().unwrap_or_default();
+        self.clock = ClockReading { unix_seconds, received_at: Instant::now() };
     }
 
     /// Sets whether the broker is started with the Java agent in KRaft mode.
@@ -274,14 +274,19 @@ impl<'a> BrokerHost<'a> {
         }
 
         let is_migrating = has_migration_settings(self.config());
-        let is_leftover = |name: String| output.has(&name) && !(is_migrating && output.text(&name).is_empty());
         let is_converted = self.config().get("process.roles").is_some();
-        let leftover =
-            logs.iter().enumerate().filter(|(number, _)| !is_converted && is_leftover(format!("records-{number}")));
-        let troubles = leftover
-            .map(|(_, log)| describe_leftover_log(log, is_migrating))
-            .chain(BrokerDisks::of(&listed).list_unformatted_dirs());
-        facts.faults.extend(troubles.map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
+        let mut troubles = Vec::new();
+        for (number, log) in logs.iter().enumerate() {
+            let records = format!("records-{number}");
+            // A broker in KRaft mode has a metadata log of its own, and one with migration settings has an empty one.
+            let is_expected = is_converted || (is_migrating && output.text(&records).is_empty());
+            if output.has(&records) && !is_expected {
+                troubles.push(describe_leftover_log(log, is_migrating));
+            }
+        }
+        troubles.extend(BrokerDisks::of(&listed).list_unformatted_dirs());
+
+        facts.faults.extend(troubles.into_iter().map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
         facts.faults.extend(self.find_other_owner(&listed));
         listed
     }
@@ -292,7 +297,7 @@ impl<'a> BrokerHost<'a> {
             Some(path) if !path.ends_with(".xml") => self.found.read_properties(path).await,
             _ => Ok(Properties::new()),
         };
-        facts.faults.extend(logging.as_ref().ok().and_then(find_narrow_logger));
+        facts.faults.extend(logging.as_ref().ok().and_then(check_logger_coverage));
 
         let unchecked = |file: &str, failure: Failure| {
             MachineFault::NotChecked(format!("the classes in its {file} file ({failure})"))
@@ -324,11 +329,12 @@ impl<'a> BrokerHost<'a> {
     /// Checks for configuration management. In migration mode we add lines to the operator's file, which such a tool
     /// may remove, and a broker that is restarted without them would not register.
     pub async fn inspect_configuration_management(&self) -> MachineFault {
-        let finding = self.call("look for configuration management", shell_command!("find_configuration_management"));
-        let output = match finding.await {
+        let search = self.call("look for configuration management", shell_command!("find_configuration_management"));
+        let output = match search.await {
             Ok(output) => output,
             Err(failure) => return describe_failure(&failure),
         };
+
         let cause = "for its extra restart on ZooKeeper, lines are added to its present file".to_owned();
         let remedy = "pause your configuration management until the broker runs in KRaft mode".to_owned();
         let managers = output.text("managers");
@@ -344,12 +350,12 @@ impl<'a> BrokerHost<'a> {
         }
     }
 
-    /// Checks who owns the log directories, because the config file may have no broker id.
+    /// Checks that `meta.properties` names this broker and this cluster, because the config file may have no broker id.
     fn find_other_owner(&self, dirs: &[BrokerDir]) -> Option<MachineFault> {
         let owners: Vec<_> = dirs.iter().filter_map(|dir| Some(&dir.properties.as_ref()?.1)).collect();
-        let is_own = !owners.is_empty()
+        let belong_to_broker = !owners.is_empty()
             && owners.iter().all(|owner| owner.node_id == self.id && owner.cluster_id == self.file.cluster);
-        if is_own {
+        if belong_to_broker {
             return None;
         }
         Some(MachineFault::Unusable {
@@ -379,7 +385,7 @@ fn describe_private_directory(dir: &Path) -> MachineFault {
 
 /// Warns if only the logger `kafka` has an appender, because each release moves more classes from that package to
 /// `org.apache.kafka`.
-fn find_narrow_logger(logging: &Properties) -> Option<MachineFault> {
+fn check_logger_coverage(logging: &Properties) -> Option<MachineFault> {
     let with_appender = |logger| logging.get(logger).filter(|value| value.contains(','));
     let value = with_appender("log4j.logger.kafka")?;
     if with_appender("log4j.logger.org.apache.kafka").is_some() {

@@ -25,9 +25,9 @@ pub(super) struct BrokerFiles {
     /// The user as which the broker runs.
     pub(super) user: String,
     /// Where the operator's file really is, if `brokers.config` names a link.
-    pub(super) own_path: String,
+    pub(super) config_path: String,
     /// The operator's configuration file.
-    pub(super) own: Option<FoundFile>,
+    pub(super) config: Option<FoundFile>,
     /// The copy of the operator's file from before the migration settings were added.
     pub(super) original: Option<FoundFile>,
     pub(super) environment: Option<FoundFile>,
@@ -47,7 +47,7 @@ pub(super) struct BrokerFiles {
 pub(crate) struct LogFiles {
     meta_properties: Vec<FoundFile>,
     /// Empty stray replicas of the controllers' own test topics.
-    own_strays: Vec<String>,
+    proof_strays: Vec<String>,
     /// All other replicas that the broker has marked as stray.
     pub(crate) other_strays: Vec<String>,
 }
@@ -69,7 +69,7 @@ impl LogFiles {
             files.meta_properties.extend(parse_file(output, &format!("meta-{number}"), locate("meta.properties")));
             for line in output.text(&format!("strays-{number}")).lines() {
                 match line.split_once(' ') {
-                    Some(("own", name)) if !name.contains('/') => files.own_strays.push(locate(name)),
+                    Some(("own", name)) if !name.contains('/') => files.proof_strays.push(locate(name)),
                     Some((_, name)) => files.other_strays.push(locate(name)),
                     None => {}
                 }
@@ -80,9 +80,9 @@ impl LogFiles {
 
     /// Removes the stray replicas of the controllers' test topics. A broker that was down when such a topic was deleted
     /// marks its replica as stray, and Kafka never deletes it.
-    pub(crate) fn remove_own_strays(&self) -> impl Iterator<Item = MachineStep> {
+    pub(crate) fn remove_proof_strays(&self) -> impl Iterator<Item = MachineStep> {
         let remove = |path: &String| MachineStep::remove(path).only_if(shell_command!("is_own_stray {}", path));
-        self.own_strays.iter().map(remove)
+        self.proof_strays.iter().map(remove)
     }
 
     /// Changes each `meta.properties`, so that the broker can no longer start in ZooKeeper mode.
@@ -90,7 +90,8 @@ impl LogFiles {
         self.edit_meta_properties(meta_properties::convert_to_kraft_mode)
     }
 
-    /// Changes each `meta.properties` that an old release would not start with.
+    /// Changes each `meta.properties` that an old release would not start with. Unless `keeps_directory_id`, this also
+    /// removes the directory ids, because releases before 3.7 need the same file on all disks.
     pub(crate) fn plan_return(&self, keeps_directory_id: bool) -> Vec<MachineStep> {
         let has_several_disks = self.meta_properties.len() > 1;
         self.edit_meta_properties(|text| {
@@ -120,6 +121,7 @@ fn parse_file(output: &ScriptOutput, name: &str, path: String) -> Option<FoundFi
     let bytes = output.bytes(name)?.to_vec();
     let report = output.text(&format!("{name}-rights"));
     let [mode, user, user_id, group, group_id] = *Vec::from_iter(report.split(':')) else { return None };
+
     // Drop the execute bits: a configuration file never needs them, even if the existing file has them.
     let mode = u32::from_str_radix(mode, 8).ok()? & 0o666;
     // `stat` prints UNKNOWN for a user or group that has no name.
@@ -138,13 +140,13 @@ impl BrokerHost<'_> {
         let dirs = self.found.list_log_dirs();
         let reading = shell_command!("read_files; {}", LogFiles::read(&dirs));
         let output = self.call("read the files that a switch changes", reading).await?;
-        let own_path = output.text("own-path");
+        let config_path = output.text("own-path");
         Ok(BrokerFiles {
             user: output.text("broker-user"),
-            own: parse_file(&output, "own", own_path.clone()),
-            original: parse_file(&output, "original", format!("{own_path}.before-migration")),
+            config: parse_file(&output, "own", config_path.clone()),
+            original: parse_file(&output, "original", format!("{config_path}.before-migration")),
             environment: parse_file(&output, "environment", output.text("environment-path")),
-            own_path,
+            config_path,
             is_environment_edited: output.has("environment-edited"),
             is_starter_edited: output.has("starter-edited"),
             has_kraft_file: output.has("kraft-config"),

@@ -15,7 +15,8 @@ use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
 use crate::process_report::parse_process;
 use crate::setup::{FILE_NAME, MigrationFile};
 
-/// The file that has a broker start the new release: the drop-in for its service, or else a script.
+/// The path of the "starter", the file that makes a broker start with the new release: the drop-in for its service, or
+/// a script if it has no service.
 pub fn locate_starter(file: &MigrationFile, id: NodeId) -> String {
     match file.brokers.service_of(id) {
         Some(service) => locate_drop_in(&service, DROP_IN),
@@ -23,6 +24,7 @@ pub fn locate_starter(file: &MigrationFile, id: NodeId) -> String {
     }
 }
 
+/// The folder on a broker's machine with the copies of its files that only the migration needs.
 pub(super) fn locate_copies(file: &MigrationFile, id: NodeId) -> String {
     format!("{}/migration", file.brokers.directory_of(id))
 }
@@ -71,7 +73,7 @@ impl<'a> BrokerPlace<'a> {
     }
 
     /// Adds the advice that the broker may be on a different machine.
-    pub(super) fn doubt(&self, failure: Failure) -> Failure {
+    pub(super) fn suggest_other_host(&self, failure: Failure) -> Failure {
         failure.next(format!(
             "if it is not on {}, correct its line under [brokers.hosts] in {FILE_NAME}",
             self.machine.host
@@ -81,7 +83,8 @@ impl<'a> BrokerPlace<'a> {
     pub(super) fn check_id(&self, config: &BrokerConfig) -> Result<(), Failure> {
         let Some(other) = config.id().filter(|other| *other != self.id) else { return Ok(()) };
         let failure = Failure::failed(format!("{}:{} is the file of broker {other}", self.machine.host, self.config));
-        Err(self.doubt(failure.next("if brokers share a machine, write {id} for their ids in brokers.config")))
+        let failure = failure.next("if brokers share a machine, write {id} for their ids in brokers.config");
+        Err(self.suggest_other_host(failure))
     }
 
     /// The failure for a broker whose service depends on ZooKeeper's. Only the operator can fix that, because a drop-in
@@ -125,7 +128,7 @@ impl<'a> BrokerPlace<'a> {
         let output = self
             .call("read the broker's state", shell_command!("read_state"))
             .await
-            .map_err(|failure| self.doubt(failure))?;
+            .map_err(|failure| self.suggest_other_host(failure))?;
 
         let read = |name| output.bytes(name).map(ConfigFile::new);
         let locate = |path: &str| format!("{}:{path}", self.machine.host);
@@ -155,18 +158,19 @@ impl<'a> BrokerPlace<'a> {
 
         let ignored_change = self.find_ignored_change(&output, &file, unused_file.as_ref()).await;
 
-        let old = parse_process(&output.nested("old-process").unwrap_or_default());
-        let new = parse_process(&output.nested("activity").unwrap_or_default());
-        let is_compared = !new.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
+        let old_process = parse_process(&output.nested("old-process").unwrap_or_default());
+        let new_process = parse_process(&output.nested("activity").unwrap_or_default());
+        let must_compare_launches =
+            !new_process.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
         let old_settings = read("zookeeper-file").and_then(|old_file| old_file.parse().ok()).unwrap_or_default();
-        let listeners =
-            old.words.iter().rev().find_map(|word| word.strip_prefix("listeners=")).or(old_settings.get("listeners"));
-        let losses = if is_compared {
-            list_losses(&old, &new, &self.file.brokers.drop_options, listeners.unwrap_or_default())
+        let overridden_listeners = old_process.words.iter().rev().find_map(|word| word.strip_prefix("listeners="));
+        let listeners = overridden_listeners.or(old_settings.get("listeners"));
+        let losses = if must_compare_launches {
+            list_losses(&old_process, &new_process, &self.file.brokers.drop_options, listeners.unwrap_or_default())
         } else {
             Vec::new()
         };
-        let journal = redact_output(&output.text("journal"), &old);
+        let journal = redact_output(&output.text("journal"), &old_process);
 
         Ok(BrokerState {
             location,

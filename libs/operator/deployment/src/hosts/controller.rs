@@ -24,7 +24,7 @@ use super::inspection::{
     add_conditions, add_release, describe_failure, load_classes, try_ports, validate_config_command,
 };
 use super::plugin_smoke_test::{PluginSmokeTest, find_broken_plugin};
-use super::units::controller_unit;
+use super::units::{name_controller_service, render_controller_unit};
 use crate::controller_client::RemoteController;
 use crate::machine::{
     InstalledRelease, RemoteMachine, ScriptOutput, ShellScript, checksum, encode, encode_command, is_loopback_address,
@@ -54,14 +54,16 @@ impl OwnProgram {
 fn classify_data_dir(output: &ScriptOutput) -> DataDirState {
     let json = |name| output.bytes(name).unwrap_or_default();
     // Whether Kafka's controllers have elected a leader since the hand-over.
-    let has_led = || {
+    let has_kafka_elected_leader = || {
         let hand_over = serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?;
         let quorum_state = FoundQuorumState::parse(&output.text("quorum-state")).ok()?;
         Some(quorum_state.leader.is_some() && quorum_state.leader_epoch.0 > hand_over.epoch)
     };
     let has_our_log = output.has("raft");
     let is_our_log_set_aside = output.has("raft-set-aside");
-    if serde_json::from_slice::<RollbackSeal>(json("rollback")).is_ok_and(|seal| seal.is_done()) {
+    let is_rolled_back = serde_json::from_slice::<RollbackSeal>(json("rollback")).is_ok_and(|seal| seal.is_done());
+
+    if is_rolled_back {
         DataDirState::RolledBack
     } else if has_our_log {
         DataDirState::Ours
@@ -69,11 +71,17 @@ fn classify_data_dir(output: &ScriptOutput) -> DataDirState {
         if is_our_log_set_aside { DataDirState::HandedOver } else { DataDirState::Absent }
     } else if !output.has("kafka-runs") {
         DataDirState::KafkaStopped
-    } else if is_our_log_set_aside && has_led() != Some(true) {
+    } else if is_our_log_set_aside && has_kafka_elected_leader() != Some(true) {
         DataDirState::KafkaStarted
     } else {
         DataDirState::KafkaInCharge
     }
+}
+
+/// The result of one run of `kafka-features.sh`.
+pub(super) struct FeaturesToolRun {
+    pub(super) has_succeeded: bool,
+    pub(super) output: String,
 }
 
 /// The machine of one controller in `zk2kraft.toml`.
@@ -110,7 +118,7 @@ impl<'a> ControllerHost<'a> {
 
     pub(super) fn script(&self) -> ShellScript {
         let Self { file, id, .. } = self;
-        let service = if self.uses_systemd() { controller_unit(file, *id).0 } else { String::new() };
+        let service = if self.uses_systemd() { name_controller_service(*id) } else { String::new() };
         ShellScript::new(FUNCTIONS)
             .for_user(&file.controllers.user)
             .with("has_one_tenant", file.statefulset.is_some().to_string())
@@ -173,7 +181,8 @@ impl<'a> ControllerHost<'a> {
     /// Adds the service to the files that the controller needs, each by its path there.
     pub(super) fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
         if self.uses_systemd() {
-            let (name, text) = controller_unit(self.file, self.id);
+            let name = name_controller_service(self.id);
+            let text = render_controller_unit(self.file, self.id);
             files.insert(format!("{UNITS}/{name}"), text.into_bytes());
         }
         files
@@ -201,7 +210,8 @@ impl<'a> ControllerHost<'a> {
         let checksums = output.text("checksums");
         let installed = output.bytes(&self.own_file());
         let old = Properties::from_latin1(installed.unwrap_or_default())?;
-        wanted.retain(|path, sum| !checksums.lines().any(|line| line == format!("{sum}  {path}")));
+        let mut outdated = wanted;
+        outdated.retain(|path, sum| !checksums.lines().any(|line| line == format!("{sum}  {path}")));
 
         let mut quorum_changes = Vec::new();
         for key in [keys::PEER_VOTERS, keys::VOTERS, keys::LISTENER_NAMES] {
@@ -216,17 +226,17 @@ impl<'a> ControllerHost<'a> {
             }
         }
         if let Some(truststore) = old.get(keys::PEER_TRUSTSTORE)
-            && wanted.contains_key(truststore)
+            && outdated.contains_key(truststore)
             && checksums.contains(truststore)
         {
             quorum_changes.push("their certificates are from a different CA than those in secrets/".to_owned());
         }
 
-        let replaced = wanted.keys().filter_map(|path| Some((path.clone(), output.bytes(path)?.to_vec())));
+        let replaced = outdated.keys().filter_map(|path| Some((path.clone(), output.bytes(path)?.to_vec())));
         Ok(OutdatedFiles {
             replaced: ReplacedFiles(replaced.collect()),
             quorum_changes,
-            paths: wanted.into_keys().collect(),
+            paths: outdated.into_keys().collect(),
             installed_settings: installed.map(|_| old),
             new_settings: new,
             settings_for_brokers: None,
@@ -240,7 +250,7 @@ impl<'a> ControllerHost<'a> {
             .map(|output| output.text("journal"))
     }
 
-    /// Where the program is uploaded to. Controllers may share a machine.
+    /// Where the program is uploaded to. The path contains the id, because controllers may share a machine.
     pub(super) fn locate_program_copy(&self) -> String {
         format!("{}.{}.part", self.file.controllers.program, self.id)
     }
@@ -262,7 +272,7 @@ impl<'a> ControllerHost<'a> {
     /// Makes a copy of the program listen at the controller's ports, in the sandbox of its service.
     ///
     /// # Errors
-    /// The program does not run there, or can't have a port.
+    /// The program does not run there, or can't bind one of the ports.
     pub async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
         let addresses =
             Vec::from_iter(self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id)));
@@ -325,6 +335,7 @@ impl<'a> ControllerHost<'a> {
         {
             inspection += shell_command!("; {}; {}", validate_config_command(properties), load_classes(&classes));
         }
+
         let began = SystemTime::now();
         let output = self.call_tool("inspect the controller's machine", release.java_home(), inspection).await?;
         add_conditions(facts, &output, began);
@@ -418,25 +429,26 @@ impl<'a> ControllerHost<'a> {
             if self.uses_systemd() { self.try_service(&release, &mut facts).await } else { Ok(()) }
         };
         let (output, ()) = tokio::try_join!(validating, launching)?;
-        match parse_storage_tool_output(&output.text("kafka")).unwrap_or_else(|error| Some(error.to_string())) {
-            None => {
-                // The rules of an authorizer may have changed since `check`.
-                let mut machines = Vec::new();
-                if let Some(fault) = self.try_plugins(file, &java_home).await {
-                    machines.push(MachineFacts::new(self.host(), None).with(fault));
-                }
-                let mut findings = check_part(
-                    CheckOccasion::Restart,
-                    &[FactSource::Machines],
-                    &ClusterFacts { machines, ..ClusterFacts::default() },
-                );
-                findings.retain(|finding| finding.severity == Severity::Blocker);
-                refuse(&findings, &format!("Kafka's controller would not work on {}", self.host()))
-            }
-            Some(why) => Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
+
+        let refusal = parse_storage_tool_output(&output.text("kafka")).unwrap_or_else(|error| Some(error.to_string()));
+        if let Some(why) = refusal {
+            return Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
                 .why(why)
-                .next(format!("fix that there, or in {FILE_NAME}, then run the same command again"))),
+                .next(format!("fix that there, or in {FILE_NAME}, then run the same command again")));
         }
+
+        // The plug-ins are tested again, because the rules of an authorizer may have changed since `check`.
+        let mut machines = Vec::new();
+        if let Some(fault) = self.try_plugins(file, &java_home).await {
+            machines.push(MachineFacts::new(self.host(), None).with(fault));
+        }
+        let mut findings = check_part(
+            CheckOccasion::Restart,
+            &[FactSource::Machines],
+            &ClusterFacts { machines, ..ClusterFacts::default() },
+        );
+        findings.retain(|finding| finding.severity == Severity::Blocker);
+        refuse(&findings, &format!("Kafka's controller would not work on {}", self.host()))
     }
 
     /// Runs a verb of `zk2kraft controller` on this machine, for the controller's data directory, and returns the JSON
@@ -464,7 +476,7 @@ impl<'a> ControllerHost<'a> {
         self.file.controllers.own_file(self.id)
     }
 
-    /// Who has asked this controller for what, as lines of JSON.
+    /// This controller's audit log, as lines of JSON: the requests that it has received, and who sent them.
     pub async fn read_audit_log(&self) -> Result<Vec<u8>, Failure> {
         let reading =
             shell_command!("as_user find \"$data\" -name audit.jsonl -exec cat {{}} + 2>/dev/null | emit audit");
@@ -474,16 +486,9 @@ impl<'a> ControllerHost<'a> {
 
     /// The page of `controller report` for this directory, with this audit log.
     pub async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
-        let report = shell_command!(
-            "make_report {} --name={}{}",
-            encode(audit_log),
-            name,
-            self.file
-                .accept
-                .iter()
-                .map(|acceptance| shell_command!(" --accept {}", acceptance.to_string()))
-                .collect::<ShellCommand>()
-        );
+        let accept_flags: ShellCommand =
+            self.file.accept.iter().map(|acceptance| shell_command!(" --accept {}", acceptance.to_string())).collect();
+        let report = shell_command!("make_report {} --name={}{}", encode(audit_log), name, accept_flags);
         Ok(self.machine.run_to_end("make the report", &self.script().then(report)).await?.text("page"))
     }
 
@@ -493,14 +498,13 @@ impl<'a> ControllerHost<'a> {
         Ok(Properties::from_latin1(output.bytes("file").unwrap_or_default())?)
     }
 
-    /// Runs `kafka-features.sh` against this machine's controller, and returns whether it has succeeded, and what it
-    /// has printed.
-    pub(crate) async fn run_features_tool(
+    /// Runs `kafka-features.sh` against this machine's controller.
+    pub(super) async fn run_features_tool(
         &self,
         java_home: &str,
         client: &Properties,
         arguments: ShellCommand,
-    ) -> Result<(bool, String), Failure> {
+    ) -> Result<FeaturesToolRun, Failure> {
         let call = shell_command!(
             "run_kafka_tool kafka-features.sh {} --command-config --bootstrap-controller {} {}",
             encode(client.text()),
@@ -508,7 +512,7 @@ impl<'a> ControllerHost<'a> {
             arguments
         );
         let output = self.call_tool("run kafka-features.sh", java_home, call).await?;
-        Ok((output.text("kafka-status") == "0", output.text("kafka")))
+        Ok(FeaturesToolRun { has_succeeded: output.text("kafka-status") == "0", output: output.text("kafka") })
     }
 }
 

@@ -9,7 +9,7 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::controller::UNITS;
-use super::units::{controller_unit, kafka_service, render_hand_over_units};
+use super::units::{kafka_service, name_controller_service, render_hand_over_units};
 use super::{ControllerHost, OwnProgram};
 use crate::change::{FileContent, FileRights, MachineChange, MachineStep, StepAction, locate_parent};
 use crate::machine::encode;
@@ -58,7 +58,7 @@ impl ControllerHost<'_> {
             };
         }
 
-        let our_unit = controller_unit(file, id).0;
+        let our_unit = name_controller_service(id);
         let kafka_unit = kafka_service(id);
         // At the hand-over the cluster has no controller while `stop` and `start_kafka` run. So they avoid reloads,
         // each of which takes up to a second. `--now` is not used, because systemd 219 lacks it.
@@ -111,8 +111,8 @@ impl ControllerHost<'_> {
         MachineStep::run(self.choose_commands().start_kafka, is_started)
     }
 
-    /// Creates the user and the data directory, and writes the program, its service and `files`, as far as their paths
-    /// are listed in `outdated`. The controller must not be running.
+    /// Creates the user and the data directory, and writes the program, its service and `files`. Only the paths in
+    /// `outdated` are written. The controller must not be running.
     pub(crate) fn plan_installation(
         &self,
         files: BTreeMap<String, Vec<u8>>,
@@ -125,6 +125,7 @@ impl ControllerHost<'_> {
             MachineStep::create_folder(&controllers.data_directory, FileRights::of_root("755")),
             MachineStep::create_folder(controllers.data_dir(self.id), FileRights::of_user(&controllers.user, "700")),
         ];
+
         if outdated.contains(&controllers.program) {
             let content = FileContent::Program {
                 local_path: program.path.clone(),
@@ -140,6 +141,7 @@ impl ControllerHost<'_> {
                 .into(),
             );
         }
+
         for (path, bytes) in self.with_unit(files) {
             if outdated.contains(&path) {
                 let rights = self.choose_rights(&path);
@@ -182,8 +184,8 @@ impl ControllerHost<'_> {
     /// Also removes the configuration that an earlier hand-over has left, if that was undone.
     pub(crate) fn plan_kafka_preparation(&self, service: Vec<MachineStep>) -> MachineChange {
         let controllers = &self.file.controllers;
-        let is_ours = shell_command!("[ -d \"$data/raft\" ]");
-        let mut steps = vec![MachineStep::remove(controllers.kafka_file(self.id)).only_if(is_ours)];
+        let has_our_log = shell_command!("[ -d \"$data/raft\" ]");
+        let mut steps = vec![MachineStep::remove(controllers.kafka_file(self.id)).only_if(has_our_log)];
         steps.extend(service);
         if self.uses_systemd() {
             let log_folder = ControllerLaunch::locate_logs(self.id.0);
@@ -193,6 +195,7 @@ impl ControllerHost<'_> {
         self.plan(format!("have Kafka's controller {} start at the hand-over", self.id), None, steps)
     }
 
+    /// The steps that write and enable the [`HandOverUnit`].
     fn arm_hand_over(&self) -> [MachineStep; 4] {
         let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
         let trigger = format!("{}/before-hand-over/raft", self.file.controllers.data_dir(self.id));
@@ -254,7 +257,7 @@ impl ControllerHost<'_> {
         }
         let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
         let disarm = format!("systemctl disable --no-reload {name}.path && systemctl stop {name}.path {name}.service");
-        let our_unit = controller_unit(self.file, self.id).0;
+        let our_unit = name_controller_service(self.id);
         vec![
             MachineStep::follow_up(disarm).only_if(shell_command!("[ -f {} ]", path_unit)),
             MachineStep::remove(path_unit),

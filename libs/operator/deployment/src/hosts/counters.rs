@@ -55,10 +55,10 @@ impl BrokerCounters {
     /// # Errors
     /// Why the counters could not be read.
     pub(crate) fn of(output: &ScriptOutput) -> Result<Self, MissingFact> {
-        match output.has("metrics") {
-            true => Self::parse(&output.text("metrics")),
-            false => Err(MissingFact::new("its Java process offers no JMX on its machine")),
+        if !output.has("metrics") {
+            return Err(MissingFact::new("its Java process offers no JMX on its machine"));
         }
+        Self::parse(&output.text("metrics"))
     }
 
     /// Each line has `DOMAIN:KEY=VALUE,..:ATTRIBUTE`, a tab, and a number.
@@ -67,17 +67,20 @@ impl BrokerCounters {
         for line in text.lines() {
             _ = counters.add_line(line);
         }
+
         // Every broker has at least answered our own requests. So if there are no counts, the tool has failed.
         if counters.requests.by_version.is_empty() || counters.requests.uptime.is_zero() {
             let line = text.lines().find(|line| line.contains("Error") || line.contains("Exception"));
             let line = line.filter(|line| !line.contains('\t')).unwrap_or("it has no counts of requests");
             return Err(MissingFact::new(format!("Kafka's JmxTool has failed: {:.200}", line.trim())));
         }
+
         counters.clients.uptime = counters.requests.uptime;
         counters.clients.connections = counters.requests.connections.clone().into_iter().collect();
         Ok(counters)
     }
 
+    /// Adds one line of the tool's output. Returns `None` if the line lacks a part that is needed.
     fn add_line(&mut self, line: &str) -> Option<()> {
         let (name, value) = line.split_once('\t')?;
         let (bean, attribute) = name.rsplit_once(':')?;
@@ -92,7 +95,7 @@ impl BrokerCounters {
 
         let by_version = &mut self.requests.by_version;
         let errors = &mut self.clients.errors;
-        // Each network thread has its own bean for a listener.
+        // Connections and failed logins are summed, because each network thread has its own bean for a listener.
         match (tags.get("name").copied(), attribute) {
             (None, "Uptime") => self.requests.uptime = Duration::from_millis(total()?),
             (None, "Version") => value.trim().clone_into(&mut self.clients.release),

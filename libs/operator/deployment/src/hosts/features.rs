@@ -9,6 +9,7 @@ use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 
 use super::ControllerHost;
+use super::controller::FeaturesToolRun;
 
 /// Kafka's controllers report the versions that they support only some seconds after their start. Until then their
 /// leader refuses an upgrade.
@@ -43,28 +44,31 @@ impl ControllerHost<'_> {
         let client = client.with("security.protocol", protocol);
         let java_home = self.find_release().await?.java?.home;
         let flag = if release.is_4() { "--release-version" } else { "--metadata" };
+
         let deadline = Instant::now() + FEATURE_UPGRADE_TIMEOUT;
-        let mut last_try = None;
+        let mut last_upgrade: Option<FeaturesToolRun> = None;
         loop {
-            let (_, described) = self.run_features_tool(&java_home, &client, shell_command!("describe")).await?;
+            let described = self.run_features_tool(&java_home, &client, shell_command!("describe")).await?.output;
             if find_metadata_version(&described).is_some_and(|version| version.starts_with(&format!("{release}-"))) {
                 return Ok(());
             }
-            if let Some((was_accepted, tool_output)) = last_try
+
+            if let Some(upgrade) = last_upgrade
                 && Instant::now() > deadline
             {
-                if was_accepted {
+                if upgrade.has_succeeded {
                     return Err(describe_unconfirmed_upgrade(self.host(), release, described));
                 }
-                return Err(describe_refusal(self.host(), release, tool_output));
+                return Err(describe_refusal(self.host(), release, upgrade.output));
             }
-            let (is_raised, tool_output) = self
+
+            let upgrade = self
                 .run_features_tool(&java_home, &client, shell_command!("upgrade {} {}", flag, release.to_string()))
                 .await?;
-            last_try = Some((is_raised, tool_output));
-            if !is_raised {
+            if !upgrade.has_succeeded {
                 sleep(POLL_INTERVAL).await;
             }
+            last_upgrade = Some(upgrade);
         }
     }
 }

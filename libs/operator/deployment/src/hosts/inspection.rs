@@ -64,6 +64,7 @@ pub(crate) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, be
         .and_then(|kib| kib.parse::<u64>().ok())
         .map(|kib| kib / 1024);
     facts.available_mib = output.text("available-mib").parse().ok();
+
     if output.has("closed-ports") {
         for address in output.text("closed-ports").lines() {
             facts.faults.push(MachineFault::ClosedPort(address.to_owned()));
@@ -82,17 +83,23 @@ pub(crate) fn add_release(
 ) {
     facts.release.clone_from(&release.version);
     if release.version.is_none() {
-        return facts.faults.push(MachineFault::NoRelease);
+        facts.faults.push(MachineFault::NoRelease);
+        return;
     }
     if let Err(failure) = &release.java {
-        return facts.faults.push(describe_failure(failure));
+        facts.faults.push(describe_failure(failure));
+        return;
     }
     if !output.has("kafka") {
         return;
     }
+
     match parse_storage_tool_output(&output.text("kafka")) {
         Ok(refusal) => facts.faults.extend(refusal.map(MachineFault::ConfigRefused)),
-        Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why.to_string())),
+        Err(why) => {
+            facts.faults.push(MachineFault::ReleaseDoesNotRun(why.to_string()));
+            return;
+        }
     }
     add_unloaded_classes(&mut facts.faults, output, classes);
 }

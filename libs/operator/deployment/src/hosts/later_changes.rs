@@ -41,8 +41,8 @@ impl BrokerPlace<'_> {
             return Ok(Some(refusal));
         }
         let listed = host.list_log_directories().await?;
-        let empty = listed.iter().find(|dir| dir.properties.is_none());
-        Ok(empty.map(|dir| format!("its log directory {} is not formatted", dir.path.display())))
+        let unformatted = listed.iter().find(|dir| dir.properties.is_none());
+        Ok(unformatted.map(|dir| format!("its log directory {} is not formatted", dir.path.display())))
     }
 
     /// Why the broker may not start with `file`, if it has not been started with that file yet. `output` is from

@@ -20,13 +20,14 @@ pub(crate) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Pa
     let properties = output.bytes(&format!("meta-{number}")).map(parse).transpose();
     let properties = properties
         .map_err(|why| ConfigError::new(format!("{}/meta.properties can't be used: {why}", path.display())))?;
+
     let names = output.text(&format!("directories-{number}"));
     let ids = output.text(&format!("topic-ids-{number}"));
-    let id_of = |line| {
+    let parse_topic_id = |line| {
         let (name, id) = str::strip_prefix(line, "./")?.split_once("/partition.metadata:topic_id:")?;
         Some((name, TopicId(id.trim().parse().ok()?)))
     };
-    let ids: BTreeMap<_, _> = ids.lines().filter_map(id_of).collect();
+    let ids: BTreeMap<_, _> = ids.lines().filter_map(parse_topic_id).collect();
     let names = names.lines().filter_map(|line| line.strip_prefix("./"));
     Ok(BrokerDir::of_listing(path, properties, names.map(|name| (name, ids.get(name).copied()))))
 }

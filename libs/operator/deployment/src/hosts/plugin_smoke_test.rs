@@ -27,14 +27,19 @@ impl<'a> PluginSmokeTest<'a> {
     pub(super) fn of(file: &'a Properties) -> Option<Self> {
         let settings = BrokerSettings::of(file.iter());
         let listener = file.get(keys::LISTENER_NAMES)?;
-        settings.foreign_authorizer().or(settings.foreign_builder_at(listener))?;
+        if settings.foreign_authorizer().is_none() && settings.foreign_builder_at(listener).is_none() {
+            return None;
+        }
         Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
     }
 
     /// The file for a second smoke test, without `super.users`, because an authorizer may let a super user pass without
     /// running most of its code. `None` if there is no custom authorizer, or no super user.
     pub(super) fn without_super_users(&self) -> Option<Properties> {
-        BrokerSettings::of(self.file.iter()).foreign_authorizer().and(self.file.get(SUPER_USERS))?;
+        let has_custom_authorizer = BrokerSettings::of(self.file.iter()).foreign_authorizer().is_some();
+        if !has_custom_authorizer || self.file.get(SUPER_USERS).is_none() {
+            return None;
+        }
         let mut file = self.file.clone();
         file.remove(SUPER_USERS);
         Some(file)
@@ -76,11 +81,16 @@ impl<'a> PluginSmokeTest<'a> {
     }
 
     pub(super) fn assess(&self, output: &ScriptOutput) -> Option<MachineFault> {
-        let refusal = || MachineFault::PluginTestFailed {
+        if let Some(fault) = find_broken_plugin(output) {
+            return Some(fault);
+        }
+        if output.has("registered") {
+            return None;
+        }
+        Some(MachineFault::PluginTestFailed {
             user: self.login.login.clone().unwrap_or_else(|| "ANONYMOUS".to_owned()),
             why: find_reason(&output.text("errors")).to_owned(),
-        };
-        find_broken_plugin(output).or_else(|| (!output.has("registered")).then(refusal))
+        })
     }
 }
 
@@ -96,11 +106,11 @@ pub(super) fn find_broken_plugin(output: &ScriptOutput) -> Option<MachineFault> 
 /// Why the controller did not register: the deepest cause, or else the first exception. Later ones are about the
 /// shutdown.
 fn find_reason(errors: &str) -> &str {
-    let cause = errors.lines().filter_map(|line| line.strip_prefix("Caused by: ")).next_back();
-    match errors.contains("ClusterAuthorizationException") {
-        true => "it was refused ClusterAction on the cluster",
-        false => cause.or_else(|| errors.lines().next()).unwrap_or("it has not registered itself within a minute"),
+    if errors.contains("ClusterAuthorizationException") {
+        return "it was refused ClusterAction on the cluster";
     }
+    let cause = errors.lines().filter_map(|line| line.strip_prefix("Caused by: ")).next_back();
+    cause.or_else(|| errors.lines().next()).unwrap_or("it has not registered itself within a minute")
 }
 
 #[cfg(test)]

@@ -14,8 +14,9 @@ pub(crate) fn list_summaries(output: &ScriptOutput) -> Vec<String> {
     names.take_while(|name| output.has(name)).map(|name| output.text(&name)).collect()
 }
 
-/// Joins the summaries of one broker's logs. A line may be in several, for example in its file and in its standard output, so the
-/// highest count is taken. A client at one of the broker's `own_addresses` counts as local, because a pod's address changes.
+/// Merges the summaries of one broker's logs. The same line may be in several logs, for example in a file and in the
+/// standard output, so the highest count is taken. A client at one of the broker's `own_addresses` counts as local,
+/// because a pod's address changes.
 ///
 /// # Errors
 /// There is no summary.
@@ -23,6 +24,7 @@ pub(crate) fn parse_summaries(summaries: &[String], own_addresses: &[String]) ->
     if summaries.is_empty() {
         return Err(MissingFact::new("its log is neither in a file that it has open, nor in the journal"));
     }
+
     let mut log = RefusalLog::default();
     let mut counts = BTreeMap::<&str, u64>::new();
     for line in summaries.iter().flat_map(|summary| summary.lines()) {
@@ -34,6 +36,7 @@ pub(crate) fn parse_summaries(summaries: &[String], own_addresses: &[String]) ->
             *highest = count.parse::<u64>().unwrap_or(1).max(*highest);
         }
     }
+
     for (fragment, count) in counts {
         let refusal = parse_login(fragment).or_else(|| parse_denial(fragment)).or_else(|| parse_version(fragment));
         let Some((kind, mut client)) = refusal else { continue };
@@ -49,7 +52,7 @@ fn make_client(address: &str) -> RefusedClient {
     RefusedClient { address: excerpt(address).to_owned(), ..RefusedClient::default() }
 }
 
-/// `Failed authentication with NAME/ADDRESS`, from Kafka's `Selector`.
+/// Parses `Failed authentication with NAME/ADDRESS`, from Kafka's `Selector`.
 fn parse_login(fragment: &str) -> Option<(String, RefusedClient)> {
     let (_, peer) = fragment.strip_prefix("Failed ")?.split_once(" with ")?;
     let in_handshake = peer.strip_suffix(" in the handshake");
@@ -58,7 +61,8 @@ fn parse_login(fragment: &str) -> Option<(String, RefusedClient)> {
     Some((FAILED_LOGIN.to_owned(), client))
 }
 
-/// `Principal = USER is Denied .. from host = ADDRESS on resource = TYPE:PATTERN:NAME for request = REQUEST`, from Kafka's authorizers.
+/// Parses `Principal = USER is Denied .. from host = ADDRESS on resource = TYPE:PATTERN:NAME for request = REQUEST`,
+/// from Kafka's authorizers.
 fn parse_denial(fragment: &str) -> Option<(String, RefusedClient)> {
     let (user, rest) = fragment.strip_prefix("Principal = ")?.split_once(" is Denied ")?;
     let (address, rest) = rest.split_once(" from host = ")?.1.split_once(" on resource = ")?;
@@ -80,7 +84,8 @@ fn parse_denial(fragment: &str) -> Option<(String, RefusedClient)> {
     Some((format!("{request}.{error}_AUTHORIZATION_FAILED"), client))
 }
 
-/// `Closing socket for BROKER:PORT-ADDRESS`, from Kafka's `Processor`, and the request and its version from the exception below it.
+/// Parses `Closing socket for BROKER:PORT-ADDRESS`, from Kafka's `Processor`, followed by the request and its version
+/// from the exception below that line.
 fn parse_version(fragment: &str) -> Option<(String, RefusedClient)> {
     let (connection, reason) = fragment.strip_prefix("Closing socket for ")?.split_once(' ')?;
     let (_, address) = connection.split_once('-')?;

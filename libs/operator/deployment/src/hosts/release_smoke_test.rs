@@ -22,12 +22,12 @@ pub(super) struct ReleaseSmokeTest {
     with_agent: bool,
     facts: MachineFacts,
     has_tools: bool,
-    /// The launch that was tried; `None` if the operator's command has its own.
+    /// The launch that was tried; `None` if none was derived, as when the operator's command has its own launch.
     pub(super) launch: Option<BrokerLaunch>,
 }
 
 impl ReleaseSmokeTest {
-    /// Whether the release's tools run. Without them nothing can be read, and that has its own finding.
+    /// Whether the release's tools run. If not, the broker's counters can't be read, and a separate finding says why.
     pub(super) fn has_tools(&self) -> bool {
         self.has_tools
     }
@@ -116,9 +116,10 @@ impl BrokerHost<'_> {
         if self.needs_agent {
             script = script.then(try_agent());
         }
-        let output = match self.release.is_runnable() {
-            true => self.found.machine.run("have the new release read the broker's new file", &script).await?,
-            false => ScriptOutput::default(),
+        let output = if self.release.is_runnable() {
+            self.found.machine.run("have the new release read the broker's new file", &script).await?
+        } else {
+            ScriptOutput::default()
         };
 
         add_release(facts, &self.release, &output, classes);

@@ -5,6 +5,7 @@ use diagnostics::Failure;
 use launch::JavaProcess;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
+use rollout::broker_file::ConfigFile;
 use rollout::port::{SwitchOrder, SwitchTarget};
 
 use super::broker_files::BrokerFiles;
@@ -17,6 +18,26 @@ use crate::agent::AGENT_JAR;
 use crate::change::{BrokerRestart, MachineChange, MachineStep};
 use crate::machine::{checksum, encode};
 use crate::setup::CommandPlaceholders;
+
+/// The clean-up on a broker's machine at the end of the migration.
+pub(crate) struct TidyingPlan {
+    pub(crate) change: MachineChange,
+    /// Whether the agent has to stay, because we don't know which file refers to it.
+    pub(crate) is_agent_left: bool,
+}
+
+/// The mode in which a broker runs, or is to be started.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RunMode {
+    ZooKeeper,
+    Kraft,
+}
+
+impl RunMode {
+    fn of(file: &ConfigFile) -> Self {
+        if file.is_for_kraft_mode() { Self::Kraft } else { Self::ZooKeeper }
+    }
+}
 
 impl BrokerHost<'_> {
     fn begin_plan<'a>(&'a self, found: &'a BrokerFiles) -> SwitchPlanner<'a> {
@@ -72,19 +93,21 @@ impl BrokerHost<'_> {
 
         let files = order.expected_unused_file.iter().chain([&order.expected_file]);
         let expected = checksum(&Vec::from_iter(files.flat_map(|file| file.to_bytes())));
-        let was_in_kraft_mode = order.expected_file.is_for_kraft_mode();
+        let configured_mode = RunMode::of(&order.expected_file);
+        let running_mode = if self.runs_on_zookeeper() { RunMode::ZooKeeper } else { configured_mode };
+
         let purpose = format!("restart broker {} {}", self.id, order.target.describe());
         let mut preparation = self.plan(purpose, checks, steps.before_stop);
         preparation.script = preparation
             .script
             .with("expected", expected)
-            .with_command("start_as_before", &self.render_start(order, was_in_kraft_mode));
+            .with_command("start_as_before", &self.render_start(order, configured_mode));
         Ok(Ok(BrokerRestart {
             preparation,
-            stop: self.render_stop(order, was_in_kraft_mode && !self.runs_on_zookeeper()),
+            stop: self.render_stop(order, running_mode),
             check_after_stop,
             steps_after_stop: steps.after_stop,
-            start: self.render_start(order, order.new_file.is_for_kraft_mode()),
+            start: self.render_start(order, RunMode::of(&order.new_file)),
             clock: self.clock,
         }))
     }
@@ -103,28 +126,36 @@ impl BrokerHost<'_> {
         Ok(planner.plan_kraft_mode(order, launch.as_ref().map(|launch| &launch.plan), agent))
     }
 
-    fn render_stop(&self, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {
+    fn render_stop(&self, order: &SwitchOrder, mode: RunMode) -> String {
         match self.file.brokers.service_of(self.id) {
             Some(service) => format!("systemctl stop {service}"),
-            None => self.fill_command(&self.file.commands.stop_broker, order, is_in_kraft_mode),
+            None => self.fill_command(&self.file.commands.stop_broker, order, mode),
         }
     }
 
-    fn render_start(&self, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {
+    fn render_start(&self, order: &SwitchOrder, mode: RunMode) -> String {
+        let operators_command = match mode {
+            RunMode::Kraft => &self.file.commands.start_broker,
+            RunMode::ZooKeeper => &self.file.commands.start_old_broker,
+        };
         match self.file.brokers.service_of(self.id) {
             Some(service) => format!("systemctl reset-failed {service}; systemctl start {service}"),
-            None if is_in_kraft_mode => self.fill_command(&self.file.commands.start_broker, order, true),
-            None => self.fill_command(&self.file.commands.start_old_broker, order, false),
+            None => self.fill_command(operators_command, order, mode),
         }
     }
 
-    /// One of the operator's commands, for the broker in this mode.
-    fn fill_command(&self, command: &Option<String>, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {
+    /// Fills in the placeholders of one of the operator's commands, for the broker in this mode.
+    fn fill_command(&self, command: &Option<String>, order: &SwitchOrder, mode: RunMode) -> String {
         let Self { file, id, .. } = *self;
-        let config = &if is_in_kraft_mode { file.brokers.kraft_config_of(id) } else { file.brokers.config_of(id) };
-        let is_without_agent = matches!(order.target, SwitchTarget::KraftMode { with_agent: false, .. });
-        let agent = if is_in_kraft_mode && !is_without_agent { name_agent_option(file, id) } else { None };
-        CommandPlaceholders { file, id, config }
+        let config = match mode {
+            RunMode::Kraft => file.brokers.kraft_config_of(id),
+            RunMode::ZooKeeper => file.brokers.config_of(id),
+        };
+        let omits_agent =
+            mode == RunMode::ZooKeeper || matches!(order.target, SwitchTarget::KraftMode { with_agent: false, .. });
+        let agent = if omits_agent { None } else { name_agent_option(file, id) };
+
+        CommandPlaceholders { file, id, config: &config }
             .substitute(command.as_deref().unwrap_or_default())
             .replace("{agent}", &agent.unwrap_or_default())
             .replace("{launcher}", &self.locate_starter())
@@ -137,14 +168,13 @@ impl BrokerHost<'_> {
         Ok(self.plan(purpose, vec![shell_command!("require_kraft_mode")], steps))
     }
 
-    /// Removes what only the migration has needed, and leaves the running process alone. The flag in the result is true
-    /// if the agent has to stay, because we don't know which file refers to it.
-    pub(crate) async fn plan_tidying_after_migration(&self) -> Result<(MachineChange, bool), Failure> {
+    /// Removes what only the migration has needed, and leaves the running process alone.
+    pub(crate) async fn plan_tidying_after_migration(&self) -> Result<TidyingPlan, Failure> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);
         let mut checks = vec![shell_command!("require_kraft_mode")];
         let mut steps = found.logs.plan_lock_out();
-        steps.extend(found.logs.remove_own_strays());
+        steps.extend(found.logs.remove_proof_strays());
 
         let unloading = planner.plan_agent_unloading();
         let is_agent_left = found.has_agent && unloading.is_none();
@@ -154,10 +184,11 @@ impl BrokerHost<'_> {
             steps.push(unloading);
             steps.extend(plan_agent_removal(self.file, self.id));
         }
+
         steps.extend(planner.plan_settings_removal());
-        steps.extend(plan_copy_removal(self.file, self.id, &found.own_path));
+        steps.extend(plan_copy_removal(self.file, self.id, &found.config_path));
         let purpose = format!("remove what broker {} has needed only for the migration", self.id);
-        Ok((self.plan(purpose, checks, steps), is_agent_left))
+        Ok(TidyingPlan { change: self.plan(purpose, checks, steps), is_agent_left })
     }
 }
 

@@ -42,12 +42,12 @@ impl SwitchPlanner<'_> {
 
     /// The path of the copy of the operator's file from before the migration settings were added.
     fn locate_original(&self) -> String {
-        format!("{}.before-migration", self.found.own_path)
+        format!("{}.before-migration", self.found.config_path)
     }
 
-    fn choose_own_rights(&self) -> FileRights {
-        match &self.found.own {
-            Some(own) => own.rights.clone(),
+    fn choose_config_rights(&self) -> FileRights {
+        match &self.found.config {
+            Some(config) => config.rights.clone(),
             None => FileRights::of_user(&self.found.user, "600"),
         }
     }
@@ -55,14 +55,14 @@ impl SwitchPlanner<'_> {
     /// The rights for a new configuration file. It may have passwords that the operator's file does not have, so it
     /// inherits that file's rights only if they keep other users out.
     fn choose_private_rights(&self) -> FileRights {
-        match &self.found.own {
-            Some(own) if own.rights.mode.ends_with('0') && !own.has_access_list => own.rights.clone(),
+        match &self.found.config {
+            Some(config) if config.rights.mode.ends_with('0') && !config.has_access_list => config.rights.clone(),
             _ => FileRights::of_user(&self.found.user, "600"),
         }
     }
 
-    fn read_own_file(&self) -> Vec<u8> {
-        self.found.own.as_ref().map(|own| own.bytes.clone()).unwrap_or_default()
+    fn read_operators_file(&self) -> Vec<u8> {
+        self.found.config.as_ref().map(|config| config.bytes.clone()).unwrap_or_default()
     }
 
     fn reload(&self) -> Option<MachineStep> {
@@ -80,8 +80,9 @@ impl SwitchPlanner<'_> {
         if !order.writes_file() {
             return SwitchSteps::default();
         }
-        let original = MachineStep::write(self.locate_original(), self.choose_own_rights(), self.read_own_file());
-        let new = MachineStep::write(&self.found.own_path, self.choose_private_rights(), order.new_file.to_bytes());
+        let original =
+            MachineStep::write(self.locate_original(), self.choose_config_rights(), self.read_operators_file());
+        let new = MachineStep::write(&self.found.config_path, self.choose_private_rights(), order.new_file.to_bytes());
         SwitchSteps { before_stop: vec![original], after_stop: vec![new] }
     }
 
@@ -90,18 +91,18 @@ impl SwitchPlanner<'_> {
         let rights = match &self.found.original {
             Some(original) => original.rights.clone(),
             None => {
-                let rights = self.choose_own_rights();
+                let rights = self.choose_config_rights();
                 steps.before_stop.push(MachineStep::write(
                     self.locate_original(),
                     rights.clone(),
-                    self.read_own_file(),
+                    self.read_operators_file(),
                 ));
                 rights
             }
         };
         steps.after_stop.push(self.remove_metadata_log());
         if order.writes_file() {
-            steps.after_stop.push(MachineStep::write(&self.found.own_path, rights, order.new_file.to_bytes()));
+            steps.after_stop.push(MachineStep::write(&self.found.config_path, rights, order.new_file.to_bytes()));
         }
         steps
     }
@@ -115,7 +116,9 @@ impl SwitchPlanner<'_> {
         launch: Option<&LaunchPlan>,
         agent: Option<&[u8]>,
     ) -> SwitchSteps {
-        let SwitchSteps { mut before_stop, mut after_stop } = SwitchSteps::default();
+        let mut before_stop = Vec::new();
+        let mut after_stop = Vec::new();
+
         if let Some(folder) = self.file.brokers.agent_of(self.id)
             && let Some(jar) = agent
         {
@@ -132,7 +135,7 @@ impl SwitchPlanner<'_> {
         }
         let kraft_path = self.file.brokers.kraft_config_of(self.id);
         if order.writes_file() {
-            before_stop.push(self.write_copy("old.properties", self.read_own_file()));
+            before_stop.push(self.write_copy("old.properties", self.read_operators_file()));
             after_stop.push(self.write_copy(&kraft_path, order.new_file.to_bytes()));
         }
 
@@ -159,6 +162,7 @@ impl SwitchPlanner<'_> {
         if let Some(launch) = starter {
             let mode = match self.file.brokers.service_of(self.id) {
                 None => "755",
+                // The old command line may contain a password.
                 Some(_) if launch.repeats_command() => "600",
                 Some(_) => "644",
             };
@@ -177,17 +181,18 @@ impl SwitchPlanner<'_> {
         after_stop.extend(self.found.logs.plan_return(order.new_file.has_migration_settings()));
         if order.writes_file() {
             after_stop.push(MachineStep::write(
-                &self.found.own_path,
-                self.choose_own_rights(),
+                &self.found.config_path,
+                self.choose_config_rights(),
                 order.new_file.to_bytes(),
             ));
         }
+
         let kraft_path = self.file.brokers.kraft_config_of(self.id);
         let kraft_copy = self.locate_copy(&kraft_path);
         let our_files = [locate_starter(self.file, self.id), self.locate_environment(), kraft_path, kraft_copy];
         after_stop.extend(our_files.map(MachineStep::remove));
         after_stop.extend(self.reload());
-        SwitchSteps { before_stop: self.found.logs.remove_own_strays().collect(), after_stop }
+        SwitchSteps { before_stop: self.found.logs.remove_proof_strays().collect(), after_stop }
     }
 
     /// Takes the agent out of the file of variables. Returns `None` if there is no agent, or no such file.
@@ -204,8 +209,12 @@ impl SwitchPlanner<'_> {
     /// `meta.properties`, and start in ZooKeeper mode.
     pub(super) fn plan_settings_removal(&self) -> Option<MachineStep> {
         let original = self.found.original.as_ref()?;
-        let own = ConfigFile::new(&self.found.own.as_ref()?.bytes);
-        Some(MachineStep::write(&self.found.own_path, original.rights.clone(), own.cut_migration_block().to_bytes()))
+        let config = ConfigFile::new(&self.found.config.as_ref()?.bytes);
+        Some(MachineStep::write(
+            &self.found.config_path,
+            original.rights.clone(),
+            config.cut_migration_block().to_bytes(),
+        ))
     }
 }
 
@@ -226,15 +235,15 @@ pub(super) fn plan_agent_removal(file: &MigrationFile, id: NodeId) -> Vec<Machin
     vec![MachineStep::remove(folder), MachineStep::follow_up(remove_parent)]
 }
 
-/// Deletes our copies, and what interrupted runs have left. `own_path` is the operator's file.
-pub(super) fn plan_copy_removal(file: &MigrationFile, id: NodeId, own_path: &str) -> Vec<MachineStep> {
+/// Deletes our copies, and what interrupted runs have left. `config_path` is the operator's file.
+pub(super) fn plan_copy_removal(file: &MigrationFile, id: NodeId, config_path: &str) -> Vec<MachineStep> {
     let home = file.brokers.directory_of(id);
-    let scraps = shell_command!("{0}.zk2kraft-trial.* {0}.zk2kraft-lock", home);
+    let leftovers = shell_command!("{0}.zk2kraft-trial.* {0}.zk2kraft-lock", home);
     let starter = locate_starter(file, id);
     vec![
-        MachineStep::remove(format!("{own_path}.before-migration")),
+        MachineStep::remove(format!("{config_path}.before-migration")),
         MachineStep::remove(locate_copies(file, id)),
         MachineStep::follow_up(shell_command!("rmdir {} {} 2>/dev/null || true", home, locate_parent(&starter))),
-        MachineStep::run(shell_command!("rm -rf {}", scraps), shell_command!("! has_any {}", scraps)),
+        MachineStep::run(shell_command!("rm -rf {}", leftovers), shell_command!("! has_any {}", leftovers)),
     ]
 }

@@ -46,7 +46,8 @@ impl<'a> TriedBrokers<'a> {
         let output = place
             .call("see whether the broker's launch has changed", shell_command!("fingerprint_launch"))
             .await
-            .map_err(|failure| place.doubt(failure))?;
+            .map_err(|failure| place.suggest_other_host(failure))?;
+
         let fingerprint = output.text("fingerprint");
         let is_valid = |tried: &TriedBroker<'_>| {
             !fingerprint.is_empty() && tried.fingerprint == fingerprint && tried.read_at.elapsed() < SMOKE_TEST_VALIDITY
@@ -58,6 +59,7 @@ impl<'a> TriedBrokers<'a> {
             }
             None => (BrokerHost::read(file, id).await?, Instant::now()),
         };
+
         let host = host.with_agent(needs_agent);
         let passed = check(&host).await?;
         self.0.borrow_mut().insert(id, TriedBroker { host, fingerprint, read_at });

@@ -5,8 +5,13 @@ use metadata_core::id::NodeId;
 
 use crate::setup::MigrationFile;
 
-/// The name and the text of the service of our controller.
-pub(super) fn controller_unit(file: &MigrationFile, id: NodeId) -> (String, String) {
+/// The name of our controller's service.
+pub(super) fn name_controller_service(id: NodeId) -> String {
+    format!("zk2kraft-{id}.service")
+}
+
+/// The text of our controller's service.
+pub(super) fn render_controller_unit(file: &MigrationFile, id: NodeId) -> String {
     let controllers = &file.controllers;
     let unit = [
         UnitLine::new("Description", format!("Controller {id} of a migration of Apache Kafka from ZooKeeper to KRaft")),
@@ -34,7 +39,7 @@ pub(super) fn controller_unit(file: &MigrationFile, id: NodeId) -> (String, Stri
     ];
     service.extend(list_sandbox_lines(&[&controllers.data_dir(id)]));
     let install = [UnitLine::new("WantedBy", "multi-user.target")];
-    (format!("zk2kraft-{id}.service"), render_unit(&[("Unit", &unit), ("Service", &service), ("Install", &install)]))
+    render_unit(&[("Unit", &unit), ("Service", &service), ("Install", &install)])
 }
 
 /// The texts of a service that runs `script`, and of a path unit that starts it as soon as the path `trigger` exists.
@@ -77,7 +82,7 @@ mod tests {
 
     #[test]
     fn both_controllers_have_the_sandbox_and_no_unit_needs_a_newer_systemd_than_219() {
-        let ours = controller_unit(&crate::setup::example_file(), NodeId(3000)).1;
+        let ours = render_controller_unit(&crate::setup::example_file(), NodeId(3000));
         let kafkas = ControllerLaunch::default().render_unit();
         let sandbox = launch::render_lines(&list_sandbox_lines(&[]));
         assert!(ours.contains(&sandbox) && kafkas.contains(&sandbox));

@@ -20,7 +20,7 @@ pub(super) struct BrokerSettingsPair<'a> {
 }
 
 impl BrokerSettingsPair<'_> {
-    /// The lines of a diff that has neither a secret, nor the broker's own id and host. A line to remove has only its key.
+    /// The diff, with placeholders for secrets and for the broker's own id and host. A removed line shows only its key.
     fn render(&self) -> String {
         let mut text = String::new();
         for (key, _) in self.old.iter().filter(|(key, value)| self.new.get(key) != Some(value)) {

@@ -65,7 +65,7 @@ fn parse_variables(output: &ScriptOutput) -> ProcessContext {
     context
 }
 
-/// One broker's machine.
+/// Searches one broker's machine for holds.
 struct HoldInspector<'a> {
     file: &'a MigrationFile,
     id: NodeId,
@@ -86,11 +86,13 @@ impl HoldInspector<'_> {
         let supplied = parse_variables(launch);
         let in_force = unit.render_settings();
         let programs = Vec::from_iter(unit.list_programs().into_iter().filter(|program| in_force.contains(program)));
+
         let mut reading = shell_command!(":");
         for (number, program) in programs.iter().enumerate() {
             reading += shell_command!("; read_script script-{} {}", number, program);
         }
         let output = self.call(reading).await?;
+
         let mut scripts = BTreeMap::new();
         for (number, program) in programs.into_iter().enumerate() {
             scripts.insert(program, output.text(&format!("script-{number}")));
@@ -107,6 +109,7 @@ impl HoldInspector<'_> {
             search.unjudged.insert(format!("{host}: what starts the broker, because it has no service"));
             return search;
         }
+
         let hooks = judge_start_hooks(service, &self.file.zookeeper_servers());
         search.holds.extend(hooks.needing_zookeeper.iter().map(|hook| format!("{host}: {hook} of {name} mentions it")));
         search.unjudged.extend(hooks.unknown.iter().map(|hook| format!("{host}: what {hook} of {name} does")));
@@ -150,6 +153,7 @@ impl HoldInspector<'_> {
         for folder in old_folders {
             users += shell_command!("list_release_users {} {}; ", self.service, folder);
         }
+
         let reading = shell_command!(
             "follow_paths {} | emit targets; follow_links {}{} | emit links; {{ {}}} | emit users",
             encode(named),
@@ -217,6 +221,7 @@ impl HoldInspector<'_> {
         let reading =
             shell_command!("list_zookeeper_users{} | emit users; read_launch_files {} {}", ports, self.service, home);
         let launch = self.call(reading).await?;
+
         let service = self.read_service(&launch).await?;
         Ok(MachineHolds {
             on_zookeeper: self.search_for_zookeeper(&launch, &service),

@@ -38,7 +38,8 @@ fn list_controller_settings() -> String {
     Vec::from_iter(names.chunks(4).map(|line| line.join(", "))).join(",\n")
 }
 
-/// Fills a runbook with these `values`, and with those of the controllers. `mechanism` is that of their logins, if they have any.
+/// Fills a runbook with these `values`, and with the values that describe the controllers. `mechanism` is the SASL
+/// mechanism of the controllers' listener, if it has one.
 pub(crate) fn fill_runbook(
     page: &str,
     file: &MigrationFile,
@@ -62,6 +63,7 @@ pub(crate) fn fill_runbook(
         ("mechanism", if has_passwords { "PLAIN" } else { "GSSAPI" }.to_owned()),
         ("controller settings", list_controller_settings()),
     ]);
+
     let logins = if has_passwords { include_str!("passwords.md") } else { WITHOUT_PASSWORDS };
     let whole = page.replace("%logins%\n", logins).replace("%controller functions%\n", include_str!("controllers.md"));
     fill_page(&whole, &values)

@@ -34,7 +34,8 @@ pub(super) struct InstalledServer {
     pub(super) files: Vec<StayingFile>,
 }
 
-/// A case of the function `choose`. An operator pastes it into a shell, so every value is quoted.
+/// One server's branch in the runbook's shell function `choose`. Every value is quoted, because an operator pastes that
+/// function into a shell.
 fn render_case(server: &InstalledServer, service: &str, paths: &ShellCommand) -> String {
     let values =
         shell_command!("host={} user={} service={} java={}", server.host, server.user, service, server.java_home);

@@ -23,8 +23,8 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::inspection::{ImageSmokeTests, TriedBroker};
-use super::kubectl::is_hopeless;
-use super::managers::refuse_unfit;
+use super::kubectl::is_stuck;
+use super::managers::require_migratable;
 use super::manifests::POD_VARIABLE;
 use super::pod_line::{LineMove, PodLaunch};
 use super::shared_files::{SCRIPT_KEY, SETTINGS_KEY};
@@ -44,8 +44,8 @@ pub struct BrokerPods<'a> {
     pub(super) setup: &'a MigrationSetup,
     pub(super) section: &'a StatefulSetSection,
     /// The latest snapshot, and the time at which reading it began.
-    seen: Mutex<Option<(Instant, Rc<SetSnapshot<'a>>)>>,
-    /// Held from a snapshot until the write that follows from it.
+    latest_snapshot: Mutex<Option<(Instant, Rc<SetSnapshot<'a>>)>>,
+    /// Held from taking a snapshot until the change that is based on it has been written.
     pub(super) writing: Mutex<()>,
     pub(super) smoke_tests: Mutex<ImageSmokeTests<'a>>,
     pub(super) tried: RefCell<BTreeMap<NodeId, Rc<TriedBroker>>>,
@@ -58,7 +58,7 @@ impl<'a> BrokerPods<'a> {
         Some(Self {
             setup,
             section,
-            seen: Mutex::default(),
+            latest_snapshot: Mutex::default(),
             writing: Mutex::default(),
             smoke_tests: Mutex::default(),
             tried: RefCell::default(),
@@ -69,13 +69,14 @@ impl<'a> BrokerPods<'a> {
     /// hundred brokers takes only two snapshots.
     pub(super) async fn take_snapshot(&self) -> Result<Rc<SetSnapshot<'a>>, Failure> {
         let asked = Instant::now();
-        let mut seen = self.seen.lock().await;
-        match seen.clone().filter(|(began, _)| *began > asked) {
+        let mut latest = self.latest_snapshot.lock().await;
+        match latest.clone().filter(|(began, _)| *began > asked) {
             Some((_, snapshot)) => Ok(snapshot),
             None => {
                 let began = Instant::now();
                 let snapshot = Rc::new(SetSnapshot::take(self.section).await?);
-                Ok(Rc::clone(&seen.insert((began, snapshot)).1))
+                *latest = Some((began, Rc::clone(&snapshot)));
+                Ok(snapshot)
             }
         }
     }
@@ -170,7 +171,7 @@ impl<'a> BrokerPods<'a> {
     /// then come back with a different revision.
     async fn require_settled(&self) -> Result<(), Failure> {
         let snapshot = self.take_snapshot().await?;
-        let unsettled = snapshot.list_pods_beside("currentRevision");
+        let unsettled = snapshot.list_pods_not_at_revision("currentRevision");
         if unsettled.is_empty() || snapshot.read_line().current != PodLaunch::Own {
             return Ok(());
         }
@@ -199,6 +200,7 @@ impl<'a> BrokerPods<'a> {
     }
 }
 
+/// The update strategy under which only the pods from the ordinal `partition` on get the template.
 fn roll_from(partition: usize) -> Value {
     json!({"type": "RollingUpdate", "rollingUpdate": {"partition": partition}})
 }
@@ -231,7 +233,7 @@ impl BrokerServers for BrokerPods<'_> {
             has_leftovers: snapshot.secret.exists() || snapshot.read_line().template != PodLaunch::Own,
             is_running: snapshot.is_running(pod),
             is_switching: snapshot.is_terminating(pod),
-            has_failed: is_hopeless(&status["state"]),
+            has_failed: is_stuck(&status["state"]),
             ..BrokerState::default()
         };
 
@@ -291,6 +293,7 @@ impl BrokerServers for BrokerPods<'_> {
         let hosts = &self.setup.file.brokers.hosts;
         let goal = if direction == RollDirection::Forward { PodLaunch::Kraft } else { PodLaunch::Own };
         let Some(LineMove { ordinal, .. }) = snapshot.read_line().plan_move(goal) else { return Ok(None) };
+
         let pod = &snapshot.name_pods()[ordinal];
         let unlisted = || {
             Failure::failed(format!("{pod} is next, and {FILE_NAME} does not name its broker under [brokers.hosts]"))
@@ -305,7 +308,7 @@ impl BrokerServers for BrokerPods<'_> {
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
         let pod = self.name_pod(id)?;
         let snapshot = self.take_snapshot().await?;
-        refuse_unfit(&snapshot.set)?;
+        require_migratable(&snapshot.set)?;
         let launch = snapshot.find_launch(pod);
         let mut switch = PodSwitch { pods: self, id, goal: PodLaunch::Own, owner: [0; 2], order: order.clone() };
         if launch == Some(PodLaunch::Own) && order.expected_file.is_for_kraft_mode() {
@@ -337,11 +340,13 @@ impl BrokerServers for BrokerPods<'_> {
         if snapshot.find_launch(pod) != Some(PodLaunch::Own) || snapshot.is_terminating(pod) {
             return Err(Failure::failed(format!("{pod} is set up for KRaft mode")));
         }
+
         // The template and the Secret are shared by all brokers, so they are only tidied up once the last broker is
         // back.
         if snapshot.read_line().plan_move(PodLaunch::Own).is_some() {
             return Ok(());
         }
+
         let strategy =
             snapshot.secret.read_json(OLD_STRATEGY).unwrap_or_else(|| snapshot.set["spec"]["updateStrategy"].clone());
         self.write_set(&snapshot, snapshot.find_own_template()?, strategy).await?;
@@ -364,7 +369,7 @@ impl BrokerServers for BrokerPods<'_> {
             );
         }
         let files = broker.read_log_files().await?;
-        let steps = files.plan_lock_out().into_iter().chain(files.remove_own_strays()).collect();
+        let steps = files.plan_lock_out().into_iter().chain(files.remove_proof_strays()).collect();
         broker.change(&format!("keep the old release from starting on the data of broker {id}"), steps).await
     }
 
@@ -383,6 +388,7 @@ struct PodSwitch<'a, 'b> {
     pods: &'b BrokerPods<'a>,
     id: NodeId,
     goal: PodLaunch,
+    /// The ids of the broker's user and group. Only a switch that writes the template for KRaft mode needs them.
     owner: [u32; 2],
     order: SwitchOrder,
 }
@@ -405,7 +411,7 @@ impl PodSwitch<'_, '_> {
                         .whys(files.other_strays)
                         .next(format!("move these out of the log directories of {}", broker.name())));
                 }
-                let steps = files.remove_own_strays().chain(files.plan_return(false)).collect();
+                let steps = files.remove_proof_strays().chain(files.plan_return(false)).collect();
                 broker.change(&format!("let the old release start on the data of broker {}", self.id), steps).await
             }
             _ => Ok(()),
@@ -414,7 +420,7 @@ impl PodSwitch<'_, '_> {
 
     /// Changes the StatefulSet's template and partition, if necessary, so that this pod comes back with the launch
     /// `goal`. Returns the pod to delete.
-    async fn move_line(&self, pod: &str, stop_by: Instant) -> Result<Option<Value>, Failure> {
+    async fn update_statefulset(&self, pod: &str, stop_by: Instant) -> Result<Option<Value>, Failure> {
         let pods = self.pods;
         let section = self.pods.section;
         self.prepare_disks(pods.take_snapshot().await?.find_launch(pod)).await?;
@@ -424,15 +430,18 @@ impl PodSwitch<'_, '_> {
             return Err(Failure::failed(format!("{pod} has just changed, or the permit for its restart has expired"))
                 .next("run the same command again"));
         }
+
         let line = snapshot.read_line();
         if snapshot.find_launch(pod) != Some(self.goal) {
             let planned = line.plan_move(self.goal).filter(|planned| snapshot.name_pods()[planned.ordinal] == pod);
             let LineMove { template, partition, .. } =
                 planned.ok_or_else(|| Failure::failed(format!("{pod} is not next in its StatefulSet")))?;
-            let template = match template {
-                _ if template == line.template => snapshot.template().clone(),
-                PodLaunch::Kraft => section.derive_kraft_template(&snapshot.find_own_template()?, self.owner),
-                _ => snapshot.find_own_template()?,
+            let template = if template == line.template {
+                snapshot.template().clone()
+            } else if template == PodLaunch::Kraft {
+                section.derive_kraft_template(&snapshot.find_own_template()?, self.owner)
+            } else {
+                snapshot.find_own_template()?
             };
             pods.write_set(&snapshot, template, roll_from(partition)).await?;
         }
@@ -448,15 +457,17 @@ impl PodSwitch<'_, '_> {
         while !is_generation_observed(&*self.pods.take_snapshot().await?) {
             sleep(POLL_INTERVAL).await;
         }
+
         if let Some(old) = &old {
             self.pods.section.kubectl().delete_pod(old).await?;
         }
+
         loop {
             sleep(POLL_INTERVAL).await;
             let Ok(snapshot) = self.pods.take_snapshot().await else { continue };
             let is_new = snapshot.find_pod(pod).map(|found| &found["metadata"]["uid"])
                 != old.as_ref().map(|old| &old["metadata"]["uid"]);
-            if is_new && (snapshot.is_running(pod) || is_hopeless(&snapshot.find_status(pod)["state"])) {
+            if is_new && (snapshot.is_running(pod) || is_stuck(&snapshot.find_status(pod)["state"])) {
                 return Ok(());
             }
         }
@@ -467,7 +478,10 @@ impl PodSwitch<'_, '_> {
 impl PreparedSwitch for PodSwitch<'_, '_> {
     async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
         let pod = self.pods.name_pod(self.id)?;
-        let switching = async { self.replace(pod, self.move_line(pod, stop_by).await?).await };
+        let switching = async {
+            let old_pod = self.update_statefulset(pod, stop_by).await?;
+            self.replace(pod, old_pod).await
+        };
         match switching.await {
             Ok(()) => Ok(SwitchOutcome::Launched),
             Err(failure) => Ok(SwitchOutcome::Failed(failure)),

@@ -38,7 +38,7 @@ pub(super) struct ChartChanges<'a> {
     pub(super) copies: &'a [String],
 }
 
-/// JSON is YAML too, so each entry takes one line.
+/// A YAML list of those `entries` that we have added. Each is written as one line of JSON, which is valid YAML.
 fn render_list(name: &str, entries: &Value) -> String {
     let lines = String::from_iter(list(entries).filter(|entry| is_added(entry)).map(|entry| format!("  - {entry}\n")));
     format!("{name}:\n{lines}")
@@ -143,6 +143,11 @@ impl ChartChanges<'_> {
         let flags: ShellCommand =
             section.kubectl().list_flags().iter().map(|flag| shell_command!(" {}", flag)).collect();
 
+        let claims = Vec::from_iter(
+            list(&self.set["spec"]["volumeClaimTemplates"])
+                .map(|claim| format!("{}-$pod", super::text(&claim["metadata"]["name"]))),
+        );
+
         let values = vec![
             ("name", section.name.clone()),
             ("container", section.container.clone()),
@@ -165,14 +170,7 @@ impl ChartChanges<'_> {
                 list_or_none(settings.iter().filter(|(_, value)| is_own_secret(value)).map(|(key, _)| key)),
             ),
             ("copies", list_or_none(self.copies)),
-            (
-                "claims",
-                Vec::from_iter(
-                    list(&self.set["spec"]["volumeClaimTemplates"])
-                        .map(|claim| format!("{}-$pod", super::text(&claim["metadata"]["name"]))),
-                )
-                .join(" "),
-            ),
+            ("claims", claims.join(" ")),
             ("directory", file.controllers.directory.clone()),
             ("brokers login", BROKERS_LOGIN.to_owned()),
         ];

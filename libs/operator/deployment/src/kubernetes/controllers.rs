@@ -27,7 +27,7 @@ const DURING_MIGRATION: &str = "manifests/controllers-during-migration.yaml";
 const STATEFUL_SET: usize = 2;
 
 /// Whether the controllers' StatefulSet has the annotation that we keep on it during the migration.
-pub(super) fn is_ours(set: &Value) -> bool {
+pub(super) fn has_migration_mark(set: &Value) -> bool {
     !set["metadata"]["annotations"][TEMPORARY].is_null()
 }
 
@@ -66,11 +66,14 @@ impl<'a> ControllerSet<'a> {
         names.extend(self.name_claims());
         let mut found = self.kubectl().get(&Vec::from_iter(names.iter().map(String::as_str))).await?;
         found.retain(|object| object["metadata"]["deletionTimestamp"].is_null());
-        match found.iter().find(|object| object["kind"] == "StatefulSet") {
-            None if !found.is_empty() => Err(Failure::failed(format!("the StatefulSet {} is gone, but its volumes are there", self.section.name_controllers()))
-                .next(format!("create it again with `kubectl apply`, from {DURING_MIGRATION}, or from manifests/controllers.yaml if that is there"))),
-            set => Ok(set.cloned()),
+
+        let set = found.iter().find(|object| object["kind"] == "StatefulSet");
+        if set.is_none() && !found.is_empty() {
+            let name = self.section.name_controllers();
+            return Err(Failure::failed(format!("the StatefulSet {name} is gone, but its volumes are there"))
+                .next(format!("create it again with `kubectl apply`, from {DURING_MIGRATION}, or from manifests/controllers.yaml if that is there")));
         }
+        Ok(set.cloned())
     }
 
     /// Whether the StatefulSet has been created.
@@ -80,7 +83,7 @@ impl<'a> ControllerSet<'a> {
 
     /// Whether anything of ours is left in the API server.
     pub async fn has_traces(&self) -> Result<bool, Failure> {
-        Ok(self.read().await?.is_some_and(|set| is_ours(&set)))
+        Ok(self.read().await?.is_some_and(|set| has_migration_mark(&set)))
     }
 
     /// The controllers' Service, PodDisruptionBudget and StatefulSet, in that order.
@@ -137,11 +140,13 @@ impl<'a> ControllerSet<'a> {
         if self.exists().await? {
             return self.wait_for_pods().await;
         }
+
         let mut objects = self.derive(Some(SUPERVISOR)).await?;
         objects[STATEFUL_SET]["metadata"]["annotations"][TEMPORARY] =
             json!("zk2kraft removes this mark at the end of the migration");
         self.setup.folder.write_nested(DURING_MIGRATION, self.kubectl().render(&objects).await?.as_bytes())?;
         self.kubectl().apply(&objects).await?;
+
         let started = self.wait_for_pods().await;
         if started.is_err() {
             self.remove().await?;
@@ -176,11 +181,12 @@ impl<'a> ControllerSet<'a> {
         Ok(!runs_our_program)
     }
 
-    /// Copies the files of Kafka's controllers into their Secret, unless they run from that already.
+    /// Copies the files of Kafka's controllers into their Secret, unless the pods already start from that Secret.
     pub(super) async fn save_files(&self) -> Result<(), Failure> {
         if self.is_final().await? {
             return Ok(());
         }
+
         let controllers = &self.setup.file.controllers;
         let mut files = BTreeMap::new();
         for (id, host) in controllers.members() {
@@ -199,6 +205,7 @@ impl<'a> ControllerSet<'a> {
                 }
             }
         }
+
         let name = self.section.name_controllers();
         self.kubectl()
             .apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": files})])
@@ -217,6 +224,7 @@ impl<'a> ControllerSet<'a> {
             self.kubectl().apply(&objects).await?;
         }
         self.kubectl().run(&["rollout", "status", "--timeout=5m", &format!("statefulset/{name}")], b"").await?;
+
         for host in &controllers.hosts {
             self.section
                 .reach_pod(host)?
@@ -226,6 +234,7 @@ impl<'a> ControllerSet<'a> {
                 )
                 .await?;
         }
+
         self.delete_smoke_test_pods().await?;
         self.setup.folder.remove_nested(DURING_MIGRATION);
         self.kubectl().run(&["annotate", "statefulset", &name, &format!("{TEMPORARY}-")], b"").await.map(drop)

@@ -31,8 +31,8 @@ use crate::setup::FILE_NAME;
 const BROKERS_MANIFEST: &str = "manifests/brokers.yaml";
 const RUNBOOK: &str = "manifests/README.md";
 
-/// The endings of the names of each pod's own files in the Secret.
-const OWN_FILES: [&str; 4] = ["properties", "zookeeper", "sh", "source"];
+/// Each pod has a file `POD.EXTENSION` in the Secret for each of these.
+const POD_FILE_EXTENSIONS: [&str; 4] = ["properties", "zookeeper", "sh", "source"];
 
 impl BrokerPods<'_> {
     async fn read_pod_settings(&self, snapshot: &SetSnapshot<'_>, pod: String) -> Result<PodSettings, Failure> {
@@ -42,6 +42,7 @@ impl BrokerPods<'_> {
         for (key, value) in broker.found.process.iter().flat_map(|process| &process.overrides) {
             settings.set(key, value);
         }
+
         let source = String::from_utf8_lossy(&read("source")).into_owned();
         let output = broker
             .call("find where the broker's secrets come from", shell_command!("read_chart_sources {}", source))
@@ -53,6 +54,7 @@ impl BrokerPods<'_> {
         if broker.host_name != pod {
             hosts.push((broker.host_name.clone(), "HOSTNAME"));
         }
+
         let chart_file =
             output.bytes("source").and_then(|bytes| Properties::from_latin1(bytes).ok()).map(|file| (source, file));
         let exports = remove_temporary_lines(&String::from_utf8_lossy(&read("sh")));
@@ -70,6 +72,7 @@ impl BrokerPods<'_> {
         let secrets = encode(files.secrets.text());
         let smoke_test = begin_script().then(shell_command!("try_shared_files {} {} {}", script, settings, secrets));
         let output = self.section.reach_pod(&pod.pod)?.run("try the file for all brokers", &smoke_test).await?;
+
         let filled = Properties::from_latin1(output.bytes("filled").unwrap_or_default())?;
         let differing = Vec::from_iter(filled.keys().filter(|key| filled.get(key) != pod.settings.get(key)));
         if differing.is_empty() && filled.keys().count() == pod.settings.keys().count() {
@@ -85,10 +88,11 @@ impl BrokerPods<'_> {
 
     /// `None` if the pods no longer have files of their own, or the operator's manifests start them in another way.
     async fn derive_shared_files(&self, snapshot: &SetSnapshot<'_>) -> Result<Option<SharedFiles>, Failure> {
-        let is_ours = snapshot.read_line().pods.iter().all(|launch| *launch == PodLaunch::Kraft);
-        if !is_ours || snapshot.secret.read(SCRIPT_KEY).is_none() {
+        let all_use_our_script = snapshot.read_line().pods.iter().all(|launch| *launch == PodLaunch::Kraft);
+        if !all_use_our_script || snapshot.secret.read(SCRIPT_KEY).is_none() {
             return Ok(None);
         }
+
         let readings = stream::iter(snapshot.name_pods()).map(|pod| self.read_pod_settings(snapshot, pod));
         let pods: Vec<_> = readings.buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
         let files = SharedFiles::derive(&pods);
@@ -118,6 +122,7 @@ impl BrokerPods<'_> {
         let mut secret = snapshot.secret.clone();
         let Some(strategy) = secret.read_json(OLD_STRATEGY) else { return Ok(()) };
         self.write_set(&snapshot, snapshot.template().clone(), strategy).await?;
+
         let mut removed = vec![OLD_STRATEGY.to_owned(), OLD_TEMPLATE.to_owned(), JAR.to_owned()];
         if let Some(files) = self.derive_shared_files(&snapshot).await? {
             // The operator's chart may have created the ConfigMap already, perhaps with edits.
@@ -130,9 +135,10 @@ impl BrokerPods<'_> {
             }
             removed.push(SCRIPT_KEY.to_owned());
             for pod in snapshot.name_pods() {
-                removed.extend(OWN_FILES.map(|ending| format!("{pod}.{ending}")));
+                removed.extend(POD_FILE_EXTENSIONS.map(|ending| format!("{pod}.{ending}")));
             }
         }
+
         secret.retain(|key| !removed.iter().any(|removed_key| removed_key == key) && !key.ends_with(".zookeeper"));
         self.section.kubectl().write(&secret.0).await
     }
@@ -145,6 +151,7 @@ impl BrokerPods<'_> {
         for key in with_placeholders {
             settings.set(&key, "${filled:later}");
         }
+
         let why = if file.is_for_kraft_mode() {
             find_refusals(&settings).into_iter().next()?
         } else {
@@ -209,6 +216,7 @@ impl BrokerPods<'_> {
             }
             folder.write_nested(OBJECTS_FILE, render_objects(&Vec::from_iter(manifests.into_values())).as_bytes())?;
         }
+
         let controller = self.setup.derive_kafka_file(NodeId(self.setup.file.controllers.first_id.into()))?;
         let page = changes.render_runbook(&self.setup.file, controller.get("sasl.mechanism.controller.protocol"));
         folder.write_nested(RUNBOOK, page.as_bytes())
@@ -232,13 +240,14 @@ impl BrokerPods<'_> {
         .next(format!(
             "then name the command that renders it under [statefulset] in {FILE_NAME}, as in source = \"{example}\""
         ));
+
         let Some(source) = &self.section.source else {
             return Err(refusal.why("it is not known where they come from").with_code(MessageCode::SourceUnknown));
         };
         let rendered = self.render_source(source).await.map_err(|why| refusal.clone().why(why.to_string()))?;
         let outdated = self
             .section
-            .find_old_state(&rendered)
+            .explain_outdated_manifests(&rendered)
             .or_else(|| self.section.find_lost_parts(snapshot.template(), &rendered));
         if let Some(why) = outdated {
             return Err(refusal.why(why).with_code(MessageCode::SourceOutdated));
@@ -267,10 +276,12 @@ impl BrokerPods<'_> {
         if !source.contains(OBJECTS_FILE) {
             return Ok(());
         }
+
         let Some(ours) = folder.read_nested(OBJECTS_FILE) else { return Ok(()) };
         folder.write_nested(OBJECTS_FILE, b"{}")?;
         let without_ours = self.render_source(source).await;
         folder.write_nested(OBJECTS_FILE, &ours)?;
+
         let name = |object: &Value| format!("{}/{}", text(&object["kind"]), text(&object["metadata"]["name"]));
         let mut displaced = Vec::from_iter(without_ours?.iter().map(name));
         displaced.retain(|own| !rendered.iter().any(|object| name(object) == *own));
@@ -309,6 +320,7 @@ impl BrokerPods<'_> {
         search
             .searched
             .insert("the commands of the brokers' init containers and probes, with their variables".to_owned());
+
         let mut warnings = Vec::new();
         for fault in self.find_exposure().await? {
             match fault {

@@ -25,7 +25,7 @@ pub(super) struct ControllerSurroundings<'a> {
     pub(super) broker_labels: &'a Value,
 }
 
-fn report(cause: impl Into<String>, remedy: impl Into<String>) -> MachineFault {
+fn describe_exposure(cause: impl Into<String>, remedy: impl Into<String>) -> MachineFault {
     MachineFault::ControllersExposed { cause: cause.into(), remedy: remedy.into() }
 }
 
@@ -39,22 +39,24 @@ impl ControllerSurroundings<'_> {
         required.chain(spread).any(|rule| rule["topologyKey"] == key)
     }
 
-    fn judge_plan(&self) -> Option<MachineFault> {
+    /// Judges where the scheduler may put pods that don't exist yet.
+    fn judge_scheduling_rules(&self) -> Option<MachineFault> {
         if self.is_kept_apart(ZONE_KEY) {
             return None;
         }
         let place = if self.is_kept_apart(NODE_KEY) { "a zone" } else { "a node or a zone" };
-        Some(report(
+        Some(describe_exposure(
             format!("two controllers may come to share {place}, and their volumes would keep them there"),
             format!("if you have three of each, require that they are apart in {POD_TEMPLATE_FILE}, as in {GUIDE}"),
         ))
     }
 
+    /// Judges where the existing pods run.
     fn judge_placement(&self) -> Option<MachineFault> {
         let remedy = format!("the cluster stops if that fails. Move one of them, as in {GUIDE}");
         let names = BTreeSet::from_iter(self.pods.iter().map(|pod| text(&pod["spec"]["nodeName"])));
         if names.len() < self.pods.len() {
-            return Some(report("two controllers share a node", remedy));
+            return Some(describe_exposure("two controllers share a node", remedy));
         }
         let Some(nodes) = self.nodes else {
             let what = "whether two controllers share a zone, because that needs the right to get nodes";
@@ -62,7 +64,7 @@ impl ControllerSurroundings<'_> {
         };
         let zones = Vec::from_iter(nodes.iter().filter_map(|node| node["metadata"]["labels"][ZONE_KEY].as_str()));
         if BTreeSet::from_iter(&zones).len() < zones.len() {
-            return Some(report("two controllers share a zone", remedy));
+            return Some(describe_exposure("two controllers share a zone", remedy));
         }
         None
     }
@@ -76,7 +78,7 @@ impl ControllerSurroundings<'_> {
             return None;
         }
         let policy = self.policies.iter().find(|policy| protects(policy, self.broker_labels))?;
-        Some(report(
+        Some(describe_exposure(
             format!(
                 "the NetworkPolicy {} protects the brokers, and none protects the controllers",
                 text(&policy["metadata"]["name"])
@@ -86,7 +88,7 @@ impl ControllerSurroundings<'_> {
     }
 
     pub(super) fn judge(&self) -> Vec<MachineFault> {
-        let placement = if self.pods.is_empty() { self.judge_plan() } else { self.judge_placement() };
+        let placement = if self.pods.is_empty() { self.judge_scheduling_rules() } else { self.judge_placement() };
         placement.into_iter().chain(self.judge_policies()).collect()
     }
 }

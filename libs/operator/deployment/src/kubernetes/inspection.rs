@@ -19,7 +19,7 @@ use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 
-use super::managers::refuse_unfit;
+use super::managers::require_migratable;
 use super::pod_line::PodLaunch;
 use super::smoke_test::{SmokeTestPod, try_init_containers};
 use super::{BrokerPods, text};
@@ -39,7 +39,7 @@ const SMOKE_TEST_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
 #[derive(Default)]
 pub(super) struct ImageSmokeTests<'a> {
     pod: Option<Rc<SmokeTestPod<'a>>>,
-    /// `None` until the agent has been tried. Then why it does not work in the new image, if it does not.
+    /// `None` until the agent has been tried in the new image. Then `Some(None)` if it works, and otherwise the reason.
     agent_refusal: Option<Option<String>>,
 }
 
@@ -98,13 +98,15 @@ impl PodBroker<'_, '_> {
 
         let earlier = pods.tried.borrow().get(&broker.id).cloned();
         let mut smoke_tests = pods.smoke_tests.lock().await;
-        let mut facts = MachineFacts::default();
-        match earlier.filter(|earlier| {
+        let has_same_files = |earlier: &Rc<TriedBroker>| {
             earlier.files.settings == files.settings && earlier.files.launch.variables == files.launch.variables
-        }) {
+        };
+        let mut facts = MachineFacts::default();
+        match earlier.filter(has_same_files) {
             Some(earlier) => facts = earlier.facts.clone(),
             None => test_pod.image.try_files(&files, &mut facts).await?,
         }
+
         if self.needs_agent && smoke_tests.agent_refusal.is_none() {
             smoke_tests.agent_refusal = Some(test_pod.image.try_agent().await?);
         }
@@ -227,12 +229,11 @@ impl<'a> BrokerPods<'a> {
 
     /// A broker's log directories as they are now.
     pub async fn list_log_directories(&self, id: NodeId) -> Result<Vec<BrokerDir>, Failure> {
-        match self.read_broker(id).await?.inspect(&ContainerDefinition::default(), &[]).await {
-            (_, dirs) if dirs.is_empty() => {
-                Err(Failure::failed(format!("the log directories of broker {id} can't be read")))
-            }
-            (_, dirs) => Ok(dirs),
+        let (_, dirs) = self.read_broker(id).await?.inspect(&ContainerDefinition::default(), &[]).await;
+        if dirs.is_empty() {
+            return Err(Failure::failed(format!("the log directories of broker {id} can't be read")));
         }
+        Ok(dirs)
     }
 
     async fn read_pod<'b>(
@@ -242,7 +243,7 @@ impl<'a> BrokerPods<'a> {
         addresses: Option<&'b [String]>,
     ) -> Result<PodBroker<'a, 'b>, Failure> {
         let (broker, snapshot) = tokio::try_join!(self.read_broker(id), self.take_snapshot())?;
-        refuse_unfit(&snapshot.set)?;
+        require_migratable(&snapshot.set)?;
         let mut risks = self.section.find_risks(&snapshot.set);
         let spec = &snapshot.template()["spec"];
         let definition = ContainerDefinition {
@@ -257,9 +258,9 @@ impl<'a> BrokerPods<'a> {
             text(&self.section.find_container(spec)["resources"]["limits"]["memory"]),
         ));
 
-        let is_pending = snapshot.read_line().template == PodLaunch::Own
-            && snapshot.list_pods_beside("updateRevision").iter().any(|pod| pod == broker.name());
-        if is_pending {
+        let awaits_update = snapshot.read_line().template == PodLaunch::Own
+            && snapshot.list_pods_not_at_revision("updateRevision").iter().any(|pod| pod == broker.name());
+        if awaits_update {
             risks.push(MachineFault::Unusable {
                 cause: "its pod is older than the template of its StatefulSet".to_owned(),
                 remedy: "finish that update first, or undo it".to_owned(),
@@ -281,6 +282,7 @@ impl<'a> BrokerPods<'a> {
         if snapshot.find_launch(pod) == Some(PodLaunch::Kraft) {
             return Ok(KraftConfig { settings: self.read_state(id).await?.file.parse()?, ..KraftConfig::default() });
         }
+
         let found = self.read_pod(id, baseline.old_release.is_some(), None).await?;
         let config = &found.broker.found.config;
         let PreparedConfig { new, remarks } =
@@ -355,9 +357,10 @@ impl<'a> BrokerPods<'a> {
                 for_brokers.as_ref().map(|controller| convert_settings(id, config, &dynamic, controller, old_release));
             let (mut machine, dirs) =
                 found.inspect(new.as_ref().and_then(|converted| converted.as_ref().ok()), &[]).await;
-            machine
-                .faults
-                .extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
+
+            if let Some(Err(error)) = new {
+                machine.faults.push(MachineFault::ConfigRefused(error.to_string()));
+            }
             machine
                 .faults
                 .extend(find_changed_settings(id, config, &file.brokers.inter_broker_listener, facts, security).await);

@@ -13,7 +13,10 @@ use crate::machine::{RecordedCommand, collect_answer};
 /// A little more than the longest call, which waits five minutes for pods.
 const CALL_TIMEOUT: Duration = Duration::from_secs(330);
 
-/// One namespace of one cluster.
+/// How long a pod may take to start. It is looked at once a second.
+const POD_START_SECONDS_MAX: u32 = 300;
+
+/// Runs `kubectl` for one namespace of one cluster.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kubectl<'a> {
     pub(super) program: &'a str,
@@ -84,7 +87,7 @@ impl Kubectl<'_> {
         Ok(objects.into_iter().flat_map(unpack).collect())
     }
 
-    /// Those of these objects that exist.
+    /// Reads the objects with these names. One that does not exist is left out.
     pub(super) async fn get(&self, names: &[&str]) -> Result<Vec<Value>, Failure> {
         self.read(&[&["get", "--ignore-not-found"], names].concat(), b"").await
     }
@@ -120,20 +123,19 @@ impl Kubectl<'_> {
     /// They don't run within five minutes, or can't start, as when the image can't be pulled. The failure has the pod's
     /// latest warnings.
     pub(super) async fn wait_for_pod(&self, name: &str) -> Result<Value, Failure> {
-        for _ in 0..300 {
+        for _ in 0..POD_START_SECONDS_MAX {
             let pod = self.get(&["pod", name]).await?.pop().unwrap_or_default();
             let states = Vec::from_iter(list(&pod["status"]["containerStatuses"]).map(|status| &status["state"]));
-            if !states.is_empty()
-                && states.iter().all(|state| state["running"].is_object())
-                && pod["metadata"]["deletionTimestamp"].is_null()
-            {
+            let all_containers_run = !states.is_empty() && states.iter().all(|state| state["running"].is_object());
+            if all_containers_run && pod["metadata"]["deletionTimestamp"].is_null() {
                 return Ok(pod);
             }
-            if states.iter().any(|state| is_hopeless(state)) {
+            if states.iter().any(|state| is_stuck(state)) {
                 break;
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
+
         let events =
             self.get(&["events", &format!("--field-selector=involvedObject.name={name},type=Warning")]).await?;
         Err(Failure::failed(format!("the pod {name} does not start"))
@@ -179,7 +181,7 @@ fn read_output(arguments: &[&str], output: &Output) -> Result<String, Failure> {
 }
 
 /// Whether a container in this state will not start unless the operator intervenes.
-pub(super) fn is_hopeless(state: &Value) -> bool {
+pub(super) fn is_stuck(state: &Value) -> bool {
     ["CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError"]
         .contains(&text(&state["waiting"]["reason"]))
 }

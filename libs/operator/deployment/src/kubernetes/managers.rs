@@ -9,22 +9,32 @@ use super::manifests::list_handlers;
 use super::pod_line::PodLaunch;
 use super::{StatefulSetSection, list, text};
 
-/// For each GitOps tool: the prefix of its labels and annotations, its name, and how to pause it.
-const RECONCILERS: [(&str, &str, &str); 4] = [
-    ("argocd.argoproj.io/", "Argo CD", "turn off its automated sync"),
-    ("kustomize.toolkit.fluxcd.io/", "Flux", "suspend its Kustomization"),
-    ("helm.toolkit.fluxcd.io/", "Flux", "suspend its HelmRelease"),
-    ("objectset.rio.cattle.io/", "Fleet", "pause its GitRepo"),
-];
-
-fn is_marked(set: &Value, beginning: &str) -> bool {
-    let keys = |kind| set["metadata"][kind].as_object().into_iter().flat_map(|marks| marks.keys());
-    keys("labels").chain(keys("annotations")).any(|key| key.starts_with(beginning))
+/// A tool that keeps resetting objects to the state in a Git repository.
+struct GitOpsTool {
+    /// The prefix of the labels and annotations that it sets.
+    prefix: &'static str,
+    name: &'static str,
+    how_to_pause: &'static str,
 }
 
+const GITOPS_TOOLS: [GitOpsTool; 4] = [
+    GitOpsTool { prefix: "argocd.argoproj.io/", name: "Argo CD", how_to_pause: "turn off its automated sync" },
+    GitOpsTool { prefix: "kustomize.toolkit.fluxcd.io/", name: "Flux", how_to_pause: "suspend its Kustomization" },
+    GitOpsTool { prefix: "helm.toolkit.fluxcd.io/", name: "Flux", how_to_pause: "suspend its HelmRelease" },
+    GitOpsTool { prefix: "objectset.rio.cattle.io/", name: "Fleet", how_to_pause: "pause its GitRepo" },
+];
+
+/// Whether the StatefulSet has a label or an annotation with this prefix.
+fn is_marked(set: &Value, prefix: &str) -> bool {
+    let keys = |kind| set["metadata"][kind].as_object().into_iter().flat_map(|marks| marks.keys());
+    keys("labels").chain(keys("annotations")).any(|key| key.starts_with(prefix))
+}
+
+/// Refuses a StatefulSet that can't be migrated.
+///
 /// # Errors
 /// Blocked: a Kubernetes operator such as Strimzi owns the StatefulSet, or its pods are not numbered from 0.
-pub(super) fn refuse_unfit(set: &Value) -> Result<(), Failure> {
+pub(super) fn require_migratable(set: &Value) -> Result<(), Failure> {
     let name = text(&set["metadata"]["name"]);
     if let Some(owner) = list(&set["metadata"]["ownerReferences"]).next() {
         return Err(Failure::blocked(format!(
@@ -44,7 +54,7 @@ pub(super) fn refuse_unfit(set: &Value) -> Result<(), Failure> {
 }
 
 impl StatefulSetSection {
-    /// Whether the command of an init container, or of a probe, names ZooKeeper, also through a variable.
+    /// Whether the command of an init container, or of a probe, names ZooKeeper, directly or through a variable.
     pub(super) fn may_wait_for_zookeeper(&self, set: &Value) -> bool {
         let spec = &set["spec"]["template"]["spec"];
         let names_zookeeper = |text: &str| ["zookeeper", "2181"].iter().any(|word| text.to_lowercase().contains(word));
@@ -69,6 +79,7 @@ impl StatefulSetSection {
         if self.classify(&set["spec"]["template"]) != PodLaunch::Kraft {
             return None;
         }
+
         let present = self.find_container(&live["spec"]);
         let next = self.find_container(&set["spec"]["template"]["spec"]);
         let mut lost = Vec::new();
@@ -85,11 +96,11 @@ impl StatefulSetSection {
     /// What may undo the migration of a broker, or keep its pod from starting without ZooKeeper.
     pub(super) fn find_risks(&self, set: &Value) -> Vec<MachineFault> {
         let mut risks = Vec::new();
-        for (mark, name, pause) in RECONCILERS {
-            if is_marked(set, mark) {
+        for GitOpsTool { prefix, name, how_to_pause } in GITOPS_TOOLS {
+            if is_marked(set, prefix) {
                 risks.push(MachineFault::LaunchUncertain {
                     cause: format!("{name} manages its StatefulSet, and may put the old template back at any time"),
-                    remedy: format!("{pause} until your manifests have the new state"),
+                    remedy: format!("{how_to_pause} until your manifests have the new state"),
                 });
             }
         }
@@ -111,7 +122,7 @@ impl StatefulSetSection {
     }
 
     /// Why the operator's rendered manifests would not keep the brokers in KRaft mode, if they would not.
-    pub(super) fn find_old_state(&self, rendered: &[Value]) -> Option<String> {
+    pub(super) fn explain_outdated_manifests(&self, rendered: &[Value]) -> Option<String> {
         let Some(set) =
             rendered.iter().find(|object| object["kind"] == "StatefulSet" && object["metadata"]["name"] == *self.name)
         else {
@@ -122,17 +133,21 @@ impl StatefulSetSection {
             rendered.iter().filter(|object| object["kind"] == "ConfigMap").chain([template]).map(Value::to_string),
         );
         let has_setting = |key: &str| all.to_lowercase().replace('_', ".").contains(key);
-        match self.classify(template) {
-            PodLaunch::Kraft => None,
-            _ if self.find_container(&template["spec"])["image"] != *self.image => {
-                Some(format!("their container {} does not have the image {}", self.container, self.image))
-            }
-            _ if has_setting("zookeeper.connect") => Some("they still set zookeeper.connect".to_owned()),
-            _ if !has_setting("process.roles") || !has_setting(&self.name_controllers()) => {
-                Some(format!("they don't set process.roles, or don't name the controllers {}", self.name_controllers()))
-            }
-            _ => None,
+
+        if self.classify(template) == PodLaunch::Kraft {
+            return None;
         }
+        if self.find_container(&template["spec"])["image"] != *self.image {
+            return Some(format!("their container {} does not have the image {}", self.container, self.image));
+        }
+        if has_setting("zookeeper.connect") {
+            return Some("they still set zookeeper.connect".to_owned());
+        }
+        let controllers = self.name_controllers();
+        if !has_setting("process.roles") || !has_setting(&controllers) {
+            return Some(format!("they don't set process.roles, or don't name the controllers {controllers}"));
+        }
+        None
     }
 }
 
@@ -159,7 +174,7 @@ mod tests {
             (with_settings("new", "KAFKA_PROCESS_ROLES k-controller-0 KAFKA_CFG_ZOOKEEPER_CONNECT"), Some("still set")),
             (with_settings("new", "KAFKA_PROCESS_ROLES their-own-controllers"), Some("don't name the controllers")),
         ] {
-            let found = section.find_old_state(&[
+            let found = section.explain_outdated_manifests(&[
                 json!({"kind": "StatefulSet", "metadata": {"name": "k"}, "spec": {"template": template}}),
             ]);
             assert!(
@@ -168,7 +183,7 @@ mod tests {
                 "{found:?}"
             );
         }
-        assert!(section.find_old_state(&[]).is_some());
+        assert!(section.explain_outdated_manifests(&[]).is_some());
     }
 
     #[test]
@@ -190,8 +205,8 @@ mod tests {
     fn an_operator_is_refused_and_other_managers_are_named() {
         let (section, own) = example();
         let set = |metadata: Value| json!({"metadata": metadata, "spec": {"template": own}});
-        assert!(refuse_unfit(&set(json!({"ownerReferences": [{"kind": "Kafka", "name": "a"}]}))).is_err());
-        assert!(refuse_unfit(&set(json!({}))).is_ok() && section.find_risks(&set(json!({}))).is_empty());
+        assert!(require_migratable(&set(json!({"ownerReferences": [{"kind": "Kafka", "name": "a"}]}))).is_err());
+        assert!(require_migratable(&set(json!({}))).is_ok() && section.find_risks(&set(json!({}))).is_empty());
         let marks =
             json!({"labels": {"helm.toolkit.fluxcd.io/name": "a"}, "annotations": {"meta.helm.sh/release-name": "a"}});
         let risks = section.find_risks(&set(marks));

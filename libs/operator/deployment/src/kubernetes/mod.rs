@@ -36,12 +36,12 @@ pub use self::setup::FoundStatefulSet;
 pub use crate::file_names::POD_TEMPLATE_FILE;
 use crate::setup::StatefulSetSection;
 
-/// The entries of a list that may be absent.
+/// The entries of a JSON array; none if the value is absent.
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// A text that may be absent.
+/// The content of a JSON string; empty if the value is absent.
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }

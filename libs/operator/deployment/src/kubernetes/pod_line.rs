@@ -46,6 +46,7 @@ impl PodLine {
             let ordinal = self.pods.iter().position(is_due)?;
             return Some(LineMove { ordinal, template: PodLaunch::Kraft, partition: ordinal + 1 });
         }
+
         // Otherwise the highest pod that is due gets the template, and the partition protects the lower ones that are
         // due.
         let ordinal = self.pods.iter().rposition(is_due)?;

@@ -9,9 +9,9 @@ use metadata_core::foreign_text::ShellArgument as _;
 use serde_json::{Value, json};
 
 use super::controller_pod::{BrokerModel, HEADING};
-use super::controllers::is_ours;
+use super::controllers::has_migration_mark;
 use super::kubectl::Kubectl;
-use super::managers::refuse_unfit;
+use super::managers::require_migratable;
 use super::smoke_test::SmokeTestPod;
 use super::snapshot::SetSnapshot;
 use super::{list, text};
@@ -21,9 +21,9 @@ use crate::hosts::inspection::try_ports;
 use crate::machine::RemoteMachine;
 use crate::setup::{ControllersSection, MigrationFile, MigrationFolder, StatefulSetSection};
 
-/// The user of the controllers if the brokers run as root. Apache's image has that one.
+/// The id of the controllers' user if the brokers run as root. Apache's image has a user with this id.
 const NON_ROOT_USER: u32 = 1000;
-const CONTROLLERS: usize = 3;
+const CONTROLLER_COUNT: usize = 3;
 
 impl StatefulSetSection {
     pub(super) fn kubectl(&self) -> Kubectl<'_> {
@@ -80,7 +80,7 @@ impl StatefulSetSection {
     /// The names at which the controllers are reached.
     pub fn list_controller_hosts(&self) -> Vec<String> {
         let name = self.name_controllers();
-        (0..CONTROLLERS).map(|ordinal| format!("{name}-{ordinal}.{name}.{}.svc", self.namespace)).collect()
+        (0..CONTROLLER_COUNT).map(|ordinal| format!("{name}-{ordinal}.{name}.{}.svc", self.namespace)).collect()
     }
 }
 
@@ -95,7 +95,7 @@ pub struct FoundStatefulSet {
 }
 
 impl FoundStatefulSet {
-    /// `named` is `NAMESPACE/NAME`. Writes the template of the controllers' pods into `folder`, unless that has one.
+    /// `named` is `NAMESPACE/NAME`. Writes the template of the controllers' pods into `folder`, unless one is there.
     ///
     /// # Errors
     /// There is no such StatefulSet, it can't be migrated, or a pod has no broker that runs.
@@ -118,9 +118,10 @@ impl FoundStatefulSet {
         let names = snapshot.name_pods();
         let has_files = snapshot.secret.exists() || snapshot.config_map.is_some();
         let set = snapshot.set;
-        refuse_unfit(&set)?;
+        require_migratable(&set)?;
+
         let controllers = section.kubectl().get(&["statefulset", &section.name_controllers()]).await?;
-        let is_our_migration = controllers.iter().any(is_ours);
+        let is_our_migration = controllers.iter().any(has_migration_mark);
         let is_name_taken = has_files || !controllers.is_empty();
         if is_name_taken && !is_our_migration {
             return Err(Failure::blocked(format!(
@@ -152,6 +153,7 @@ impl FoundStatefulSet {
             Some([user, _group]) if user != 0 => user,
             _ => NON_ROOT_USER,
         };
+
         if let Some(broker) = brokers.first()
             && folder.read_nested(POD_TEMPLATE_FILE).is_none()
         {
@@ -185,6 +187,7 @@ impl FoundStatefulSet {
         *listen_host = Some("0.0.0.0".to_owned());
         *program = format!("{data_directory}/zk2kraft");
         *user = self.user.to_string();
+
         let pod_template = self.section.read_pod_template(folder).await?;
         let test_pod =
             SmokeTestPod::start(&self.section, &pod_template, &self.template["spec"], &file.controllers).await?;

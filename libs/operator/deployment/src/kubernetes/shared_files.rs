@@ -37,7 +37,7 @@ const HEADING: &str =
 # KEY of another file in the place of @{PATH:KEY}. A KEY that begins with POD has the pod's name there.
 ";
 
-/// A shorter value may be in a login by chance.
+/// A shorter value is not taken for a password, because it may equal a variable by chance.
 const PASSWORD_LENGTH_MIN: usize = 4;
 
 /// One broker in KRaft mode, and where its values may come from.
@@ -47,7 +47,7 @@ pub(super) struct PodSettings {
     pub(super) settings: Properties,
     /// The lines of its script that set variables.
     pub(super) exports: String,
-    /// Each host that its next pod may not have, with the variable that stands for it.
+    /// Each address or host name that may change when the pod is replaced, with the variable that stands for it.
     pub(super) hosts: Vec<(String, &'static str)>,
     pub(super) variables: BTreeMap<String, String>,
     /// The path and the settings of the file that the chart has made, if the pod still has that.
@@ -60,8 +60,8 @@ pub(super) struct SharedFiles {
     settings: Properties,
     /// The settings in [`SECRETS_KEY`].
     pub(super) secrets: Properties,
-    /// For each pod, the variables that only the script has.
-    table: BTreeMap<String, Vec<(String, String)>>,
+    /// For each pod, the names and values of the variables that the script must set for it.
+    pod_variables: BTreeMap<String, Vec<(String, String)>>,
     /// The `node.id` of the pod with ordinal 0, if the other pods' ids count up from it.
     first_id: Option<i64>,
     exports: String,
@@ -82,16 +82,16 @@ impl PodSettings {
     /// as `KAFKA_UI_PORT=tcp://..` and `KAFKA_UI_SERVICE_HOST`, which some images mistake for settings. They differ
     /// between pods, because a pod that is older than a Service lacks them.
     pub(super) fn remove_service_links(&mut self) {
-        let mut beginnings = Vec::new();
+        let mut prefixes = Vec::new();
         for (key, value) in self.settings.iter() {
             if let Some(service) = key.strip_suffix(".port")
                 && (value.starts_with("tcp://") || value.starts_with("udp://"))
                 && self.settings.get(&format!("{service}.service.host")).is_some()
             {
-                beginnings.extend(["port", "service.host", "service.port"].map(|ending| format!("{service}.{ending}")));
+                prefixes.extend(["port", "service.host", "service.port"].map(|ending| format!("{service}.{ending}")));
             }
         }
-        let links = self.settings.keys().filter(|key| beginnings.iter().any(|beginning| key.starts_with(beginning)));
+        let links = self.settings.keys().filter(|key| prefixes.iter().any(|prefix| key.starts_with(prefix)));
         for key in Vec::from_iter(links.map(str::to_owned)) {
             self.settings.remove(&key);
         }
@@ -115,14 +115,14 @@ impl PodSettings {
     fn refer_to_variables(&self, key: &str) -> Option<String> {
         let value = self.settings.get(key)?;
         let usable = || self.variables.iter().filter(|(name, content)| is_variable_name(name) && !content.is_empty());
-        let spelled = key.to_uppercase().replace(['.', '-'], "_");
-        let mut same = Vec::from_iter(usable().filter(|(_, content)| *content == value).map(|(name, _)| name));
-        same.sort_by_key(|name| !name.ends_with(&spelled));
+        let key_as_variable = key.to_uppercase().replace(['.', '-'], "_");
+        let mut candidates = Vec::from_iter(usable().filter(|(_, content)| *content == value).map(|(name, _)| name));
+        candidates.sort_by_key(|name| !name.ends_with(&key_as_variable));
+
         // Two values may be equal by chance, such as `true`. So the variable must be named after the key, unless this
         // is a password.
-        let name = same
-            .first()
-            .filter(|name| name.ends_with(&spelled) || is_secret(key) && value.len() >= PASSWORD_LENGTH_MIN)?;
+        let is_password = is_secret(key) && value.len() >= PASSWORD_LENGTH_MIN;
+        let name = candidates.first().filter(|name| name.ends_with(&key_as_variable) || is_password)?;
         Some(format!("@{{{name}}}"))
     }
 
@@ -136,8 +136,9 @@ impl PodSettings {
             let is_username = parts[index - 1].trim_end_matches([' ', '=']).ends_with("username");
             let variable =
                 self.variables.iter().find(|(name, content)| is_variable_name(name) && **content == parts[index]);
-            if let Some((name, _)) =
-                variable.filter(|(_, content)| !is_username && content.len() >= PASSWORD_LENGTH_MIN)
+            if let Some((name, content)) = variable
+                && !is_username
+                && content.len() >= PASSWORD_LENGTH_MIN
             {
                 parts[index] = format!("@{{{name}}}");
                 has_reference = true;
@@ -146,6 +147,7 @@ impl PodSettings {
         if has_reference { Some(parts.join("\"")) } else { None }
     }
 
+    /// The value of a setting, with variables in place of the pod's name and addresses.
     fn generalize(&self, key: &str) -> Option<String> {
         let mut value = escape(self.settings.get(key)?);
         for (host, variable) in &self.hosts {
@@ -176,6 +178,7 @@ impl SharedFiles {
         if let [Some(first_id)] = Vec::from_iter(BTreeSet::from_iter(offsets))[..] {
             files.first_id = Some(first_id);
         }
+
         for key in BTreeSet::from_iter(pods.iter().flat_map(|pod| pod.settings.keys())) {
             let form = if key == "node.id" && files.first_id.is_some() {
                 "@{NODE_ID}".to_owned()
@@ -199,12 +202,14 @@ impl SharedFiles {
         {
             return reference;
         }
+
         // Every password in the login must be a reference, or the others would end up in the ConfigMap.
         if let Some(login) =
             find_common(pods, |pod| pod.refer_within_login(key)).filter(|login| has_only_references(login))
         {
             return login;
         }
+
         if let Some(value) = common {
             self.secrets.set(key, value);
             return format!("@{{{SECRETS_KEY}:{key}}}");
@@ -216,21 +221,23 @@ impl SharedFiles {
     }
 
     fn add_plain(&mut self, pods: &[PodSettings], key: &str) -> String {
-        // All pods may be in one rack today, and in others tomorrow.
+        // The rack is a reference even if all pods are in the same one now, because they may move.
         if key == "broker.rack"
             && let Some(reference) = find_reference(pods, key)
         {
             return reference;
         }
+
         let common = find_common(pods, |pod| pod.generalize(key))
             .or_else(|| find_common(pods, |pod| pod.settings.get(key).map(escape)));
         if let Some(form) = common.or_else(|| find_reference(pods, key)) {
             return form;
         }
+
         let name = name_variable(key);
         for pod in pods {
             let value = pod.generalize(key).unwrap_or_default();
-            self.table.entry(pod.pod.clone()).or_default().push((name.clone(), value));
+            self.pod_variables.entry(pod.pod.clone()).or_default().push((name.clone(), value));
         }
         format!("@{{{name}}}")
     }
@@ -256,15 +263,17 @@ impl SharedFiles {
         if let Some(first_id) = self.first_id {
             text += &format!("NODE_ID=$(({first_id} + ${{{POD_VARIABLE}##*-}}))\n");
         }
-        if !self.table.is_empty() {
+        if !self.pod_variables.is_empty() {
             text += &format!("# Add a line here before you add a pod.\ncase ${POD_VARIABLE} in\n");
-            for (pod, values) in &self.table {
+            for (pod, values) in &self.pod_variables {
                 let assignments =
                     String::from_iter(values.iter().map(|(name, value)| format!(" {name}={}", quote_form(value))));
                 text += &format!("{pod}){assignments} ;;\n");
             }
             text += "esac\n";
         }
+
+        // The first line of `fill.sh` is only for ShellCheck.
         let functions = include_str!("fill.sh").split_once('\n').unwrap_or_default().1;
         format!("{text}\n{functions}")
     }
@@ -294,7 +303,7 @@ impl SharedFiles {
     }
 }
 
-/// Whether every quoted value of a login but its user's name is a reference.
+/// Whether every value in a JAAS configuration is a quoted reference, except for the user's name.
 fn has_only_references(login: &str) -> bool {
     let parts = Vec::from_iter(login.split('"'));
     let is_harmless = |pair: &[&str]| match pair {

@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::pod_line::{PodLaunch, PodLine};
 use super::{StatefulSetSection, list, text};
 
-/// The keys in the Secret for what the StatefulSet had before.
+/// The keys in the Secret for the StatefulSet's template and update strategy from before the migration.
 pub(super) const OLD_TEMPLATE: &str = "old-template.json";
 pub(super) const OLD_STRATEGY: &str = "old-strategy.json";
 
-/// The Secret, which need not exist yet.
+/// The Secret with the brokers' new files. It may not exist in the API server yet.
 #[derive(Clone)]
 pub(super) struct FilesSecret(pub(super) Value);
 
@@ -83,6 +83,7 @@ impl<'a> SetSnapshot<'a> {
         let secret =
             take("Secret").unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}));
         let config_map = take("ConfigMap");
+
         let labels = set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
         let selector = Vec::from_iter(labels.map(|(key, value)| format!("{key}={}", text(value)))).join(",");
         let parts = kubectl.get(&["pods,controllerrevisions", &format!("--selector={selector}")]).await?;
@@ -93,7 +94,8 @@ impl<'a> SetSnapshot<'a> {
         &self.set["spec"]["template"]
     }
 
-    /// The operator's own pod template: the current one if we have not changed it, and otherwise that from before our changes.
+    /// The operator's own pod template: the current one if we have not changed it, and otherwise the one without our
+    /// changes.
     pub(super) fn find_own_template(&self) -> Result<Value, Failure> {
         match (self.section.classify(self.template()), self.secret.read_json(OLD_TEMPLATE)) {
             (PodLaunch::Own, _) => Ok(self.template().clone()),
@@ -186,7 +188,7 @@ impl<'a> SetSnapshot<'a> {
 
     /// The pods that start as the operator's manifests say, but whose revision is not the one in `field` of the StatefulSet's
     /// status: `currentRevision` or `updateRevision`.
-    pub(super) fn list_pods_beside(&self, field: &str) -> Vec<String> {
+    pub(super) fn list_pods_not_at_revision(&self, field: &str) -> Vec<String> {
         let mut pods = Vec::new();
         for name in self.name_pods() {
             let Some(revision) = self.find_revision(&name) else { continue };

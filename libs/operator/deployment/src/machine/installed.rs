@@ -42,7 +42,7 @@ impl<'a> JavaCandidate<'a> {
             "installed" => JavaOrigin::Installed,
             _ => JavaOrigin::Default,
         };
-        // The folder goes into units and scripts.
+        // The folder must be safe for a shell, because it is written into units and scripts.
         let home = fields.next().filter(|home| home.starts_with('/') && is_shell_safe(home, "/._-+@"))?;
         let version = fields.next().and_then(|version| version.parse().ok());
         Some(Self { origin, home, version, open_part: fields.next().unwrap_or_default() })
@@ -94,8 +94,8 @@ impl InstalledRelease {
 }
 
 /// The version in a name such as `kafka-clients-4.4.0.jar`.
-fn read_jar_version(name: &str, beginning: &str) -> Option<String> {
-    Some(name.strip_prefix(beginning)?.strip_suffix(".jar")?.split('-').next()?.to_owned())
+fn read_jar_version(name: &str, prefix: &str) -> Option<String> {
+    Some(name.strip_prefix(prefix)?.strip_suffix(".jar")?.split('-').next()?.to_owned())
 }
 
 /// The failure for a release that another user can change. `part` is only the first such path, so if it lies within the

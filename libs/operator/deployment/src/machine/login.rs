@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// This stays within sshd's default limit as long as an authentication takes less than a second.
+/// The time between two logins. It keeps us within sshd's default limit if an authentication takes less than a second.
 const LOGIN_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const ATTEMPTS_MAX: u32 = 8;
@@ -21,7 +21,7 @@ pub(crate) static LOGINS: LoginPacer = LoginPacer::new();
 fn is_turned_away(stderr: &str) -> bool {
     ["kex_exchange_identification: ", "ssh_exchange_identification: ", "Connection closed by "]
         .iter()
-        .any(|beginning| stderr.starts_with(beginning))
+        .any(|prefix| stderr.starts_with(prefix))
 }
 
 /// Decides when a login may begin.

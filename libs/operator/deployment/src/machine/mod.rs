@@ -42,8 +42,8 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(480);
 /// How much of a failed command's errors is shown.
 const ERROR_LINES_MAX: usize = 40;
 
-/// Whether a name passes unchanged through `ssh`, which has a second shell split the command, and can't be taken for an
-/// option.
+/// Whether `text` has only letters, digits and the `allowed` characters, and can't be mistaken for an option. Such a
+/// word passes unchanged through `ssh`, although a second shell splits the command again.
 pub fn is_shell_safe(text: &str, allowed: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
@@ -72,6 +72,15 @@ pub fn name_pod(host: &str) -> &str {
 /// The command `reach` for one machine.
 pub(crate) fn expand_reach(reach: &str, host: &str) -> String {
     reach.replace("{host}", host).replace("{pod}", name_pod(host))
+}
+
+/// What happens to a script if we stop waiting for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnCancel {
+    /// The local command that runs it is killed.
+    Kill,
+    /// It runs to its end.
+    KeepRunning,
 }
 
 /// A machine on which we are root, or a container.
@@ -105,7 +114,7 @@ impl RemoteMachine {
             Failure::failed(format!("a command on {} did not finish within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
                 .next("see whether that machine is overloaded, or the connection to it hangs; then run the same command again")
         };
-        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(purpose, script, true)).await.map_err(timed_out)??
+        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(purpose, script, OnCancel::Kill)).await.map_err(timed_out)??
     }
 
     /// Runs a script that goes on even if this process ends, because half of it would leave a server down.
@@ -126,24 +135,25 @@ impl RemoteMachine {
         purpose: &str,
         script: &ShellScript,
     ) -> Result<Result<ScriptOutput, Failure>, Failure> {
-        self.pipe_to_shell(purpose, script, false).await
+        self.pipe_to_shell(purpose, script, OnCancel::KeepRunning).await
     }
 
     async fn pipe_to_shell(
         &self,
         purpose: &str,
         script: &ShellScript,
-        may_be_stopped: bool,
+        on_cancel: OnCancel,
     ) -> Result<Result<ScriptOutput, Failure>, Failure> {
         let command = format!("{} sh", self.reach);
         let record = RecordedCommand::begin_script(&self.host, purpose, &command, script);
         let text = script.text();
         let output = log_in(|| async {
-            collect_answer(detached_shell(&command).kill_on_drop(may_be_stopped), text.as_bytes()).await
+            collect_answer(detached_shell(&command).kill_on_drop(on_cancel == OnCancel::Kill), text.as_bytes()).await
         })
         .await;
         record.end(&output);
-        let output = output.map_err(|error| self.unreachable(error.to_string()))?;
+
+        let output = output.map_err(|error| self.describe_unreachable(error.to_string()))?;
         match ScriptOutput::parse(&output.stdout) {
             Some(parsed) if output.status.success() => Ok(Ok(parsed)),
             Some(parsed) => {
@@ -158,7 +168,7 @@ impl RemoteMachine {
                     format!("it ran as the user {user}: have `reach` run commands as root, for example with sudo");
                 Ok(Err(failure.next(advice)))
             }
-            None => Err(self.unreachable(error_lines(&output).join(" "))),
+            None => Err(self.describe_unreachable(error_lines(&output).join(" "))),
         }
     }
 
@@ -174,6 +184,7 @@ impl RemoteMachine {
         let copy =
             if self.is_container() { format!("sh -c 'cat >{to} && true'") } else { format!("dd of={to} bs=1048576") };
         let command = format!("{} {copy}", self.reach);
+
         let record = RecordedCommand::begin(&self.host, "copy this program there", &command);
         let copying = log_in(|| async {
             let mut shell = detached_shell(&command);
@@ -184,6 +195,7 @@ impl RemoteMachine {
         };
         let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(timed_out)?;
         record.end(&output);
+
         let output = output.map_err(|error| failed().because(&error))?;
         if output.status.success() {
             Ok(())
@@ -194,7 +206,7 @@ impl RemoteMachine {
         }
     }
 
-    fn unreachable(&self, why: String) -> Failure {
+    fn describe_unreachable(&self, why: String) -> Failure {
         let failure = Failure::failed(format!("{} can't be reached", self.host));
         if why.contains("must have a tty") {
             let advice = "sudo has `requiretty` there: add `Defaults:USER !requiretty` for your user to its sudoers";

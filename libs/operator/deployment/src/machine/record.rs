@@ -47,9 +47,9 @@ impl RecordedCommand {
     pub(super) fn begin_script(machine: &str, purpose: &str, command: &str, script: &ShellScript) -> Self {
         let functions = script.render_functions();
         let name = format!("functions-{:.16}.sh", checksum(functions.as_bytes()));
-        write_in_folder(|folder| match folder.join(&name) {
-            path if path.exists() => Ok(()),
-            path => write_private(&path, &functions),
+        write_in_folder(|folder| {
+            let path = folder.join(&name);
+            if path.exists() { Ok(()) } else { write_private(&path, &functions) }
         });
         let calls = remove_secrets(&script.render_calls());
         Self::begin_with(machine, json!({"purpose": purpose, "command": command, "functions": name, "script": calls}))

@@ -145,8 +145,9 @@ find_open_part() (
     } | head -n 1
 )
 
-# Prints the user who decides what the path $1 leads to. If that can't be told, it is a name that set_user turns into an unused id.
-name_decider() (
+# Prints the user who controls what the path $1 leads to. If that user can't be determined, it prints a name that
+# set_user turns into an unused id.
+find_controlling_user() (
     trace_path "$1" 0 || true
     if [ "$own_id" != 0 ] || [ -z "$open_part" ]; then echo "$own_id" && exit; fi
     owner=$(stat -c %u "$open_part")

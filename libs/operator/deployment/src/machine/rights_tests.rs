@@ -189,7 +189,7 @@ async fn the_user_who_decides_a_path_is_named() {
     for (path, decider) in
         [("roots/file", "0"), ("roots-link/file", "0"), ("users/inner/file", "1"), ("users/link", "1")]
     {
-        let output = run(&folder, shell_command!("name_decider \"$at\"/{} | emit id", path)).await.unwrap();
+        let output = run(&folder, shell_command!("find_controlling_user \"$at\"/{} | emit id", path)).await.unwrap();
         assert_eq!(output.text("id"), decider, "{path}");
     }
 }

@@ -1,6 +1,7 @@
 //! Connections from inside a container, for an operator whose machine can't reach the cluster's own network.
 //!
-//! Every image of Kafka has bash, because Kafka's scripts need it, and bash can open a connection. So nothing is installed for this.
+//! Nothing has to be installed for this: bash can open a connection, and every image of Kafka has bash, because Kafka's
+//! scripts need it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,11 +21,14 @@ use zk_session::{ConnectError, ZkConnector, ZkSession};
 
 use super::{RecordedCommand, RemoteMachine};
 
-/// Prints a line as soon as the connection is open, and ends when either side closes it. It copies with `dd`, because the `cat` of BusyBox
-/// locks its output while it waits for more input, so that the last answer can't be read.
+/// Prints a line as soon as the connection is open, and ends when either side closes it. It copies with `dd`, because
+/// the `cat` of BusyBox locks its output while it waits for more input, so that the last answer can't be read.
 const RELAY: &str = r#"exec 3<>"/dev/tcp/$0/$1" || exit; echo; dd bs=65536 <&0 >&3 2>/dev/null & dd bs=65536 <&3 2>/dev/null & wait -n; kill $(jobs -p)"#;
 
 const BUFFER_BYTES: usize = 256 * 1024;
+
+/// How much of a failed relay's errors is read.
+const STDERR_BYTES_MAX: u64 = 4096;
 
 /// The address on the loopback interface for each host and port that is forwarded.
 static FORWARDED: Mutex<BTreeMap<(String, u16), SocketAddr>> = Mutex::new(BTreeMap::new());
@@ -41,7 +45,8 @@ impl ContainerTunnel {
         Self { containers: containers.into_iter().collect() }
     }
 
-    /// Changes the servers of `client` to addresses that lead to them. The connector's messages keep the servers' own names.
+    /// Replaces the servers of `client` with local addresses that are forwarded to them. The connector's messages still
+    /// show the servers' real names.
     ///
     /// # Errors
     /// A local port can't be opened, or a thread can't be started.
@@ -54,8 +59,8 @@ impl ContainerTunnel {
         Ok(Arc::new(ForwardedConnector { inner: client.connector()?, name }))
     }
 
-    /// An address on the loopback interface that leads to this one, for a client that opens its own connections. It is served by a thread of
-    /// its own, because it must outlast the caller's runtime.
+    /// A loopback address that is forwarded to `host` and `port`, for a client that opens its own connections. A
+    /// separate thread serves it, because it must outlast the caller's runtime.
     ///
     /// # Errors
     /// A local port can't be opened, or a thread can't be started.
@@ -66,6 +71,7 @@ impl ContainerTunnel {
         if let Some(address) = forwarded.get(&(host.clone(), port)) {
             return Ok(*address);
         }
+
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let address = listener.local_addr()?;
         let key = (host.clone(), port);
@@ -162,7 +168,7 @@ async fn connect_from(
         record.end_with("failed: no connection");
         let mut message = Vec::new();
         if let Some(stderr) = child.stderr.take() {
-            stderr.take(4096).read_to_end(&mut message).await?;
+            stderr.take(STDERR_BYTES_MAX).read_to_end(&mut message).await?;
         }
         let message = String::from_utf8_lossy(&message).lines().next().unwrap_or_default().to_owned();
         let kind = if message.contains("connect: Connection refused") {
@@ -171,6 +177,7 @@ async fn connect_from(
             io::ErrorKind::Other
         };
         let error = io::Error::new(kind, format!("from {}: {message}", container.host));
+
         // The relay's bash begins its messages with the host, which is its `$0`.
         let is_from_relay = format!(": {message}").contains(&format!(": {host}: "));
         if is_from_relay {

@@ -2,8 +2,6 @@
 
 use std::rc::Rc;
 
-use crate::hosts::{BrokerHost, BrokerPlace, TriedBrokers};
-use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
 use diagnostics::Failure;
@@ -14,10 +12,11 @@ use rollout::broker_file::select_migration_settings;
 use rollout::port::{
     BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
 };
-
 use tokio::time::Instant;
 
 use crate::change::{BrokerRestart, MachineChanger};
+use crate::hosts::{BrokerHost, BrokerPlace, TriedBrokers};
+use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 use crate::setup::MigrationSetup;
 
 /// The machines under `[brokers.hosts]`.
@@ -107,10 +106,10 @@ impl BrokerServers for BrokerMachines<'_> {
 
     async fn tidy_up_after_migration(&self, id: NodeId) -> Result<Vec<String>, Failure> {
         let host = BrokerHost::read(&self.setup.file, id).await?;
-        let (change, is_agent_left) = host.plan_tidying_after_migration().await?;
-        self.changer.apply(change).await?;
+        let plan = host.plan_tidying_after_migration().await?;
+        self.changer.apply(plan.change).await?;
         match &self.setup.file.brokers.agent {
-            Some(folder) if is_agent_left => Ok(vec![format!(
+            Some(folder) if plan.is_agent_left => Ok(vec![format!(
                 "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
             )]),
             _ => Ok(Vec::new()),

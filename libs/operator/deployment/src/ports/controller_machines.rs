@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::hosts::{ControllerHost, OwnProgram};
 use async_trait::async_trait;
 use control_protocol::{BrokerModes, HandOverOutcome, RollbackReport, StatusReport};
 use diagnostics::Failure;
@@ -19,12 +18,14 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::change::{MachineChange, MachineChanger};
+use crate::hosts::{ControllerHost, OwnProgram};
 use crate::setup::MigrationSetup;
 
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const KAFKA_LEADER_TIMEOUT_SECONDS: &str = "300";
 
-/// The hand-over usually follows the finalization within seconds, and then need not repeat its smoke test.
+/// How long a smoke test of Kafka's controller stays valid. The hand-over usually follows the finalization within
+/// seconds, and then need not repeat the test.
 const KAFKA_CHECK_VALIDITY: Duration = Duration::from_secs(60);
 
 /// The machines in `controllers.hosts`.

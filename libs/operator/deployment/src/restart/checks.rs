@@ -19,7 +19,7 @@ pub(crate) fn config_rejected_failure(id: NodeId, refusals: Vec<String>) -> Fail
     )
 }
 
-/// Refuses a file that is not the one with which the broker was started.
+/// Refuses a file whose settings differ from those with which the broker was started.
 pub(crate) fn check_started_with_file(
     id: NodeId,
     file: &BrokerConfig,
@@ -57,7 +57,7 @@ pub(crate) fn describe_settings(
         controller.get(keys::LISTENER_NAMES).unwrap_or(file.controllers_listener()).to_owned();
     facts.brokers.settings.insert(id, hidden_part(BrokerSettings::of(file.all())));
     facts.brokers.dynamic_protocol_maps.extend(dynamic.get(PROTOCOL_MAP).map(|map| (id, map.clone())));
-    // The file need not have the id.
+    // The id is added, because the file may lack it.
     let config = file.clone().with_settings(dynamic).with_settings(&[("broker.id".to_owned(), id.to_string())].into());
     facts.brokers.files.push(BrokerFile { name: format!("broker {id}"), config });
     facts.gathered.insert(FactSource::Settings);

@@ -38,11 +38,10 @@ impl BrokerDisks {
 
     /// Summarizes directories that were already read.
     pub fn of(dirs: &[BrokerDir]) -> Self {
-        let used = dirs.iter().find_map(|dir| Some((dir.path.clone(), dir.properties.as_ref()?.1.node_id)));
-        let (used, broker) = used.unzip();
+        let used = dirs.iter().find(|dir| dir.properties.is_some());
         Self {
-            used,
-            broker,
+            used: used.map(|dir| dir.path.clone()),
+            broker: used.and_then(|dir| dir.properties.as_ref()).map(|(_, meta)| meta.node_id),
             unused: dirs.iter().filter(|dir| dir.properties.is_none()).map(|dir| dir.path.clone()).collect(),
         }
     }

@@ -158,7 +158,7 @@ impl<'a> RestartGate<'a> {
         Properties::parse(text).map_err(|error| self.explain_failed_conversion(error))
     }
 
-    /// Makes the new configuration, and begins the facts with the settings.
+    /// Converts the configuration to KRaft mode, and initializes `self.facts` with the broker's settings.
     fn convert(&mut self, old: &BrokerConfig) -> Result<Properties, Failure> {
         let id = self.id;
         let before = self.before;
@@ -220,14 +220,15 @@ impl<'a> RestartGate<'a> {
                 _ => {}
             }
         }
+
         refuse(&differences, &format!("the controllers have other settings than the file of broker {id}"))
             .map_err(|failure| failure.next("restart the controllers one by one, and run this again"))?;
         refuse(&blockers, &format!("broker {id} can't be restarted with the new release")).map_err(|failure| {
-            match Vec::from_iter(blockers.iter().flat_map(|finding| finding.accept.clone())) {
-                acceptances if acceptances.is_empty() => failure,
-                acceptances => failure
-                    .next_by(OperatorAction::Accept(acceptances), "or, once you know that it does no harm, go on"),
+            let acceptances = Vec::from_iter(blockers.iter().flat_map(|finding| finding.accept.clone()));
+            if acceptances.is_empty() {
+                return failure;
             }
+            failure.next_by(OperatorAction::Accept(acceptances), "or, once you know that it does no harm, go on")
         })
     }
 }

@@ -98,17 +98,22 @@ impl MigrationFile {
             if advertise.is_some() && [QUORUM, METRICS].contains(&name.as_str()) {
                 return wrong("it can only have listen, because it is reached by controllers.hosts and first_port");
             }
-            let has_wrong_length = |list: &AddressList| matches!(list, AddressList::InOrderOfHosts(all) if all.len() != controllers.hosts.len());
+
+            let has_wrong_length = |list: &AddressList| match list {
+                AddressList::Shared(_) => false,
+                AddressList::InOrderOfHosts(all) => all.len() != controllers.hosts.len(),
+            };
             if listen.iter().chain(advertise).any(has_wrong_length) {
                 return wrong("a list must have one address for each of controllers.hosts");
             }
+
             let advertised = self.advertised_addresses(name);
             let bound = controllers.members().map(|(id, _)| self.bound_address(name, id));
-            if let Some(odd) = bound
+            if let Some(invalid) = bound
                 .chain(advertised.clone())
                 .find(|address| !is_shell_safe(address, "._-:") || parse_host_port(address).is_err())
             {
-                return wrong(&format!("{odd:?} is not HOST:PORT"));
+                return wrong(&format!("{invalid:?} is not HOST:PORT"));
             }
             if advertised.iter().collect::<BTreeSet<_>>().len() < advertised.len() {
                 return wrong(

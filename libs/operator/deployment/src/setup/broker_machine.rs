@@ -23,7 +23,7 @@ const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 pub enum BrokerIdentity<'a> {
     /// It runs as this user, whom `zk2kraft.toml` names. Without a name that is the user who runs our scripts.
     User(&'a str),
-    /// It has the lock of a log directory in its file. That is how `init` finds the user.
+    /// It holds the lock of a log directory that its configuration names. That is how `init` finds the user.
     LockHolder,
     /// It has a container to itself.
     OnlyTenant,
@@ -40,10 +40,19 @@ pub struct BrokerMachine {
     working_directory: Option<String>,
     /// The absolute path of its file.
     pub config_path: String,
-    /// That file, with what its command line overrides.
+    /// The settings in that file, with the overrides from its command line.
     pub config: BrokerConfig,
     /// The files on that machine that it refers to.
     pub(crate) referenced: ReferencedFiles,
+}
+
+/// The new release, as `init` finds it on a broker's machine.
+pub struct FoundRelease {
+    /// `None` if the folder can't be inspected, or has no release that a cluster can be migrated to.
+    pub target: Option<TargetRelease>,
+    /// Whether the controllers can run it as a separate user. That requires that only root can change the release, and
+    /// that every user can run it. It is assumed if the folder can't be inspected.
+    pub allows_separate_user: bool,
 }
 
 /// The process of a broker.
@@ -104,7 +113,21 @@ struct WantedFiles<'a> {
     has_kraft_config: bool,
 }
 
-impl WantedFiles<'_> {
+impl<'a> WantedFiles<'a> {
+    /// The file to read: the one with which the broker's next start would be made. It differs from `started_with` if a
+    /// switch has created or removed the file for KRaft mode since the process started.
+    fn choose_file(&self, started_with: &'a str) -> &'a str {
+        if self.has_kraft_config {
+            return self.kraft_config;
+        }
+        if started_with == self.kraft_config
+            && let Some(operators_file) = self.config
+        {
+            return operators_file;
+        }
+        started_with
+    }
+
     fn matches(&self, process: &BrokerProcess<'_>) -> bool {
         process.config == self.kraft_config || self.config.is_none_or(|path| process.has_file(path))
     }
@@ -169,6 +192,7 @@ impl BrokerMachine {
             kraft_config
         );
         let output = Self::begin(&machine, user).run("find the broker's process", search).await?;
+
         let wanted = WantedFiles { config, kraft_config, has_kraft_config: output.has("switched") };
         let servers = output.text("servers");
         let mut processes = Vec::from_iter(servers.lines().filter_map(BrokerProcess::parse));
@@ -188,9 +212,10 @@ impl BrokerMachine {
         match (processes.as_slice(), config) {
             ([process], _) => Self::begin(&machine, user).read_settings(Some(process), wanted).await,
             ([], Some(path)) if identity == BrokerIdentity::LockHolder => {
-                let owner = shell_command!("name_decider {} | emit owner", path);
-                let owner = Self::begin(&machine, "").run("find the owner of the broker's file", owner).await?;
-                Self::begin(&machine, &owner.text("owner")).read_settings(None, wanted).await
+                // No process shows who the broker's user is, so the file is read as the user who controls its path.
+                let search = shell_command!("find_controlling_user {} | emit owner", path);
+                let output = Self::begin(&machine, "").run("find the owner of the broker's file", search).await?;
+                Self::begin(&machine, &output.text("owner")).read_settings(None, wanted).await
             }
             ([], Some(_)) => Self::begin(&machine, user).read_settings(None, wanted).await,
             ([], None) => Err(Failure::failed(format!("no broker runs on {}", machine.host))
@@ -203,6 +228,7 @@ impl BrokerMachine {
         }
     }
 
+    /// A broker of which nothing has been read yet. Its scripts act as `user`.
     fn begin(machine: &RemoteMachine, user: &str) -> Self {
         Self {
             machine: machine.clone(),
@@ -237,7 +263,9 @@ impl BrokerMachine {
                 Err(failure) => first_failure = first_failure.or(Some(failure)),
             }
         }
-        // A relative path on another user's command line may end like the one that the operator has named.
+
+        // Prefer an exact match, because a relative path on another user's command line may happen to match the end of
+        // the path that the operator has named.
         let has_named_file = |broker: &Self| Some(broker.config_path.as_str()) == wanted.config;
         if holders.iter().any(|(_, broker)| has_named_file(broker)) {
             holders.retain(|(_, broker)| has_named_file(broker));
@@ -248,9 +276,11 @@ impl BrokerMachine {
                 holders.into_iter().map(|(pid, broker)| (pid, broker.config_path)),
             ));
         }
+
         match (holders.pop(), first_failure) {
+            (Some((_, broker)), _) => Ok(Some(broker)),
             (None, Some(failure)) => Err(failure),
-            (holder, _) => Ok(holder.map(|(_, broker)| broker)),
+            (None, None) => Ok(None),
         }
     }
 
@@ -267,47 +297,63 @@ impl BrokerMachine {
         Ok(output.has("holds-lock"))
     }
 
+    /// Completes `self` with the broker's command line if it has a `process`, with its configuration, and with the
+    /// files that the configuration refers to.
     async fn read_settings(
         mut self,
         process: Option<&BrokerProcess<'_>>,
         wanted: WantedFiles<'_>,
     ) -> Result<Self, Failure> {
         let started_with = process.map(|process| process.config).or(wanted.config).unwrap_or_default();
-        let has_old_file = wanted.has_kraft_config && started_with != wanted.kraft_config;
-        let path = match wanted.config {
-            _ if wanted.has_kraft_config => wanted.kraft_config,
-            Some(operators_file) if started_with == wanted.kraft_config => operators_file,
-            _ => started_with,
-        };
-
-        let mut overrides = Vec::new();
-        if let Some(&BrokerProcess { pid, start_time, .. }) = process {
-            let reading = shell_command!(
-                "emit words </proc/{0}/cmdline; readlink /proc/{0}/cwd | emit directory",
-                pid.to_string()
-            );
-            let output = self.run("read the broker's command line", reading).await?;
-            let command_line = output.text("words");
-            let options = parse_command_line(&command_line).ok_or_else(|| {
-                self.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
-            })?;
-            overrides = options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-            let directory = output.text("directory");
-            self.working_directory = if directory.is_empty() { None } else { Some(directory) };
-            self.process =
-                Some(RunningBroker { pid, start_time, command_line, has_old_file, overrides: overrides.clone() });
+        if let Some(process) = process {
+            self.read_process(process, wanted).await?;
         }
 
-        self.config_path = self.resolve_and_validate_path(path)?;
+        self.config_path = self.resolve_and_validate_path(wanted.choose_file(started_with))?;
         let mut written = self.read_config_file().await?;
-        if !has_old_file {
-            for (key, value) in &overrides {
+
+        // The overrides of a process that still runs with the old file don't apply to the file for KRaft mode.
+        if let Some(running) = &self.process
+            && !running.has_old_file
+        {
+            for (key, value) in &running.overrides {
                 written.set(key, value);
             }
         }
+
         self.referenced = self.read_referenced(&written).await?;
         self.config = BrokerConfig::with_files(written, &self.referenced);
         Ok(self)
+    }
+
+    /// Reads the command line and the working directory of the broker's process into `self`.
+    async fn read_process(&mut self, process: &BrokerProcess<'_>, wanted: WantedFiles<'_>) -> Result<(), Failure> {
+        let reading = shell_command!(
+            "emit words </proc/{0}/cmdline; readlink /proc/{0}/cwd | emit directory",
+            process.pid.to_string()
+        );
+        let output = self.run("read the broker's command line", reading).await?;
+
+        let command_line = output.text("words");
+        let options = parse_command_line(&command_line).ok_or_else(|| {
+            self.describe_unusable(
+                "the broker's command line",
+                "after its file it has more than `--override KEY=VALUE`",
+            )
+        })?;
+        let overrides: Vec<(String, String)> =
+            options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+
+        let directory = output.text("directory");
+        self.working_directory = if directory.is_empty() { None } else { Some(directory) };
+        self.process = Some(RunningBroker {
+            pid: process.pid,
+            start_time: process.start_time,
+            command_line,
+            has_old_file: wanted.has_kraft_config && process.config != wanted.kraft_config,
+            overrides,
+        });
+        Ok(())
     }
 
     /// Reads the broker's configuration. If the broker runs, the path comes from its command line, so the file is read
@@ -321,7 +367,7 @@ impl BrokerMachine {
         let reading = shell_command!("[ -e {0} ] || fail there is no {0}; emit_file file {0}", path);
         let output = self.run("read the broker's file", reading).await?;
         Properties::from_latin1(output.bytes("file").unwrap_or_default())
-            .map_err(|error| self.unusable(path, &error.to_string()))
+            .map_err(|error| self.describe_unusable(path, &error.to_string()))
     }
 
     /// Reads the files that config providers in `config` refer to. They are read as the broker's user, so a reference
@@ -332,6 +378,7 @@ impl BrokerMachine {
         if paths.is_empty() {
             return Ok(ReferencedFiles::default());
         }
+
         let mut reading = shell_command!(":");
         for (number, (path, _)) in paths.iter().enumerate() {
             reading += shell_command!("; emit_servers_file file-{} {} || true", number, path);
@@ -370,7 +417,7 @@ impl BrokerMachine {
             return Ok(JaasSections::new());
         };
         jaas::parse_file(&String::from_utf8_lossy(&self.read_file(path).await?))
-            .map_err(|why| self.unusable(path, &why.to_string()))
+            .map_err(|why| self.describe_unusable(path, &why.to_string()))
     }
 
     /// Reads another properties file of the broker's.
@@ -378,7 +425,8 @@ impl BrokerMachine {
     /// # Errors
     /// That file can't be read.
     pub(crate) async fn read_properties(&self, path: &str) -> Result<Properties, Failure> {
-        Properties::from_latin1(&self.read_file(path).await?).map_err(|error| self.unusable(path, &error.to_string()))
+        Properties::from_latin1(&self.read_file(path).await?)
+            .map_err(|error| self.describe_unusable(path, &error.to_string()))
     }
 
     /// The id of its cluster, from the first of its log directories that has one.
@@ -400,10 +448,11 @@ impl BrokerMachine {
         dirs.iter().map(|dir| self.resolve(dir)).collect()
     }
 
-    /// The name of the service that has started it, and runs nothing else.
+    /// The name of the systemd service that has started the broker; `None` if there is none, or if that service runs
+    /// other programs too.
     pub async fn find_service(&self) -> Result<Option<String>, Failure> {
-        let finding = shell_command!("[ -z \"$pid\" ] || find_service");
-        let name = self.run("find the broker's service", finding).await?.text("service");
+        let search = shell_command!("[ -z \"$pid\" ] || find_service");
+        let name = self.run("find the broker's service", search).await?.text("service");
         if is_shell_safe(&name, "._-@") { Ok(Some(name)) } else { Ok(None) }
     }
 
@@ -412,7 +461,7 @@ impl BrokerMachine {
         Path::new(self.working_directory.as_deref().unwrap_or("/")).join(path)
     }
 
-    fn unusable(&self, path: &str, why: &str) -> Failure {
+    fn describe_unusable(&self, path: &str, why: &str) -> Failure {
         Failure::failed(format!("{path} on {} can't be used", self.machine.host))
             .why(why)
             .next("correct that, or name another broker")
@@ -426,12 +475,12 @@ impl BrokerMachine {
         };
         let is_usable = absolute.starts_with('/') && is_shell_safe(&absolute, "/._-+@");
         if !is_usable {
-            return Err(self.unusable(path, "it is not an absolute path of letters, digits and /._-+@"));
+            return Err(self.describe_unusable(path, "it is not an absolute path of letters, digits and /._-+@"));
         }
         Ok(absolute)
     }
 
-    /// Reads as the broker's user, because that user has chosen the path.
+    /// Reads a file as the broker's user, because that user has chosen the path.
     async fn read_file(&self, path: &str) -> Result<Vec<u8>, Failure> {
         let path = self.resolve_and_validate_path(path)?;
         let reading = shell_command!("emit_servers_file file {0} || fail \"$(describe_unreadable {0})\"", path);
@@ -439,17 +488,24 @@ impl BrokerMachine {
         Ok(output.bytes("file").unwrap_or_default().to_vec())
     }
 
-    /// Returns the release in a folder, if a cluster can be migrated to it. Also returns whether the controllers can
-    /// run it as a separate user, which needs that only root can change it, and that every user can run it.
-    pub async fn find_release(&self, folder: &str) -> (Option<TargetRelease>, bool) {
+    /// Inspects the release in a folder.
+    pub async fn find_release(&self, folder: &str) -> FoundRelease {
         let listing = shell_command!(
             "release={}; list_installed; find_open_part \"$release/libs\" 0 | emit open-part; set_user unknown-user; \
              [ ! -d \"$release\" ] || as_user test -x \"$release/bin/kafka-server-start.sh\" || emit private </dev/null",
             folder
         );
-        let Ok(output) = self.run("inspect the new release", listing).await else { return (None, true) };
+        let Ok(output) = self.run("inspect the new release", listing).await else {
+            return FoundRelease { target: None, allows_separate_user: true };
+        };
+
         let release = InstalledRelease::parse(&output, None).version.and_then(|version| version.parse().ok());
-        (release.map(KafkaRelease::target), output.text("open-part").is_empty() && !output.has("private"))
+        let only_root_can_change = output.text("open-part").is_empty();
+        let every_user_can_run = !output.has("private");
+        FoundRelease {
+            target: release.map(KafkaRelease::target),
+            allows_separate_user: only_root_can_change && every_user_can_run,
+        }
     }
 
     /// The certificates in one of the broker's stores, as PEM. Private keys never leave the machine, unless the store
@@ -471,7 +527,7 @@ impl BrokerMachine {
         };
         let certificates = select_certificates(&String::from_utf8_lossy(&text));
         if certificates.is_empty() {
-            return Err(self.unusable(name, "it has no certificate"));
+            return Err(self.describe_unusable(name, "it has no certificate"));
         }
         Ok(certificates)
     }

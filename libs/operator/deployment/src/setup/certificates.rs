@@ -28,8 +28,8 @@ mod with_rcgen {
         KeyPair, KeyUsagePurpose, date_time_ymd,
     };
 
-    /// So long, because Kafka's controllers may keep these certificates in a cluster that has no other TLS, where
-    /// the team has no routine for renewing them.
+    /// The validity is this long because Kafka's controllers may keep these certificates in a cluster that has no other
+    /// TLS, where the team has no routine for renewing them.
     const VALID_YEARS: i32 = 50;
 
     pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {
@@ -80,7 +80,7 @@ mod with_rcgen {
         })())
     }
 
-    /// Whether the others would accept the controller on `host` with the key and the certificate in `keystore`.
+    /// Checks that the other controllers would accept the one on `host` with the key and the certificate in `keystore`.
     pub(in crate::setup) fn check_controller(
         host: &str,
         keystore: PathBuf,

@@ -25,6 +25,13 @@ pub(super) fn quorum_keystore(host: &str) -> String {
     format!("{host}-quorum.pem")
 }
 
+/// Each `NAME` that a setting's value refers to as `{secrets}/NAME`.
+fn list_secret_files(value: &str) -> impl Iterator<Item = &str> {
+    value.split(SECRETS).skip(1).filter_map(|rest| {
+        rest.split(|character: char| !character.is_ascii_alphanumeric() && !"._-".contains(character)).next()
+    })
+}
+
 /// The configuration of one controller.
 pub(super) struct ControllerFile {
     pub(super) properties: Properties,
@@ -33,7 +40,8 @@ pub(super) struct ControllerFile {
 }
 
 impl MigrationFile {
-    /// The file of controller `id` on `host`, whose copies of the files will be in `directory`. `secrets` are further lines.
+    /// The configuration of controller `id` on `host`, with the settings in `secrets` added. `directory` is where that
+    /// controller finds its files from the folder of secrets.
     pub(super) fn controller_file(
         &self,
         (id, host): (NodeId, &str),
@@ -46,6 +54,7 @@ impl MigrationFile {
             let voters = controllers.members().map(|(id, _)| format!("{id}@{}", self.advertised_address(listener, id)));
             voters.collect::<Vec<_>>().join(",")
         };
+        // Behind NAT, for example, a listener binds a different address than it advertises.
         let is_translated = |listener: &&str| self.bound_address(listener, id) != self.advertised_address(listener, id);
         let bound = [own_listener.as_str()]
             .into_iter()
@@ -75,20 +84,17 @@ impl MigrationFile {
             properties.set(keys::NAMED_USERS_ONLY, true);
         }
 
-        let quorum =
+        let quorum_stores =
             [(keys::PEER_KEYSTORE, quorum_keystore(host)), (keys::PEER_TRUSTSTORE, QUORUM_AUTHORITY.to_owned())];
+        let quorum_settings = quorum_stores.into_iter().map(|(key, name)| (key, format!("{SECRETS}{name}")));
         let mut file = ControllerFile { properties, required_secret_files: BTreeSet::new() };
-        for (key, value) in
-            quorum.into_iter().map(|(key, name)| (key, format!("{SECRETS}{name}"))).chain(self.settings())
-        {
+        for (key, value) in quorum_settings.chain(self.settings()) {
             let value = value.replace("{host}", host);
-            let names = value.split(SECRETS).skip(1).filter_map(|rest| {
-                rest.split(|character: char| !character.is_ascii_alphanumeric() && !"._-".contains(character)).next()
-            });
-            file.required_secret_files.extend(names.map(str::to_owned));
+            file.required_secret_files.extend(list_secret_files(&value).map(str::to_owned));
             file.properties.set(key, value.replace(SECRETS, &format!("{directory}/")));
         }
-        // A password may contain anything, so nothing is replaced in these.
+
+        // No placeholder is replaced in the secrets, because a password may contain anything.
         for (key, value) in secrets.iter() {
             file.properties.set(key, value);
         }

@@ -23,7 +23,7 @@ use kafka_wire::kerberos::GSSAPI;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::secret::Secret;
 
-use self::settings::{DraftSettings, SettingTemplate};
+use self::settings::{DraftSettings, Secrecy, SettingTemplate};
 
 /// Where a broker has certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +53,14 @@ pub struct ControllerDraft<'a> {
     pub listeners: BTreeMap<String, SecurityProtocol>,
     /// What the operator has to know or do, in sentences.
     pub notes: Vec<String>,
+}
+
+/// How a controller logs in with Kerberos.
+struct KeytabLogin {
+    /// The service name of the brokers' principals.
+    service: String,
+    /// A login module with which a controller logs in as that service.
+    module: SettingTemplate,
 }
 
 /// The settings of TLS that say what may be negotiated.
@@ -96,7 +104,7 @@ impl<'a> ControllerDraft<'a> {
 
     fn copy(&mut self, key: &str) {
         if let Some(value) = self.broker.get(key) {
-            self.settings.copy(key, value, false);
+            self.settings.copy(key, value, Secrecy::ByKey);
         }
     }
 
@@ -120,11 +128,13 @@ impl<'a> ControllerDraft<'a> {
             }
         }
         self.settings.set(keys::BROKER_SESSION, self.broker.kraft_session().as_millis());
+
         let login = self.jaas.get("Client").and_then(|modules| modules.first());
-        if login.is_some()
-            || (self.broker_settings.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
-        {
-            // The operator supplies the file if the brokers have a keytab in place of a password, or their JAAS file is not known.
+        let has_keystore = self.broker.get("zookeeper.ssl.keystore.location").is_some();
+        let needs_sasl = login.is_some() || (self.broker_settings.secures_znodes() && !has_keystore);
+        if needs_sasl {
+            // The operator supplies the file if the brokers have a keytab in place of a password, or if their JAAS file
+            // is not known.
             self.settings.set_template("zookeeper.auth.sasl.file", &SettingTemplate::secret_file("zookeeper-login"));
             let option = |name: &str| login?.options.get(name);
             if let Some(user) = option("username")
@@ -136,10 +146,11 @@ impl<'a> ControllerDraft<'a> {
                 );
             }
         }
+
         if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             let store = find_store("truststore", |key| self.broker.get(&format!("zookeeper.{key}")));
             self.add_truststore("zookeeper.", &SettingTemplate::secret_file("zookeeper-ca.pem"), store);
-            if self.broker.get("zookeeper.ssl.keystore.location").is_some() {
+            if has_keystore {
                 self.set_store("zookeeper.", "keystore", &SettingTemplate::secret_file("zookeeper.pem"));
             }
         }
@@ -176,6 +187,8 @@ impl<'a> ControllerDraft<'a> {
             .collect();
         let has_any_login = names.iter().any(|name| self.broker_settings.has_login_at(name));
         self.listeners = for_brokers.iter().map(|name| (name.clone(), self.protocol_of(name))).collect();
+
+        // Each listener for clients gets a relay, unless there is a reason against it, which a note then gives.
         for name in names.into_iter().filter(|name| !for_brokers.contains(name)) {
             let protocol = self.protocol_of(&name);
             let why = if self.broker_settings.has_mtls_at(&name) {
@@ -200,6 +213,7 @@ impl<'a> ControllerDraft<'a> {
             };
             self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
         }
+
         if self.broker_settings.has_mtls_at(&inter_broker) && self.broker.get(AUTHORIZER).is_some() {
             self.notes.push(
                 "the brokers will know each controller by its certificate: allow those users ClusterAction, Describe, DescribeConfigs and IdempotentWrite on the cluster"
@@ -227,6 +241,7 @@ impl<'a> ControllerDraft<'a> {
             .filter(|(_, protocol)| protocol.tls)
             .map(|(name, protocol)| (name.clone(), protocol.sasl))
             .collect();
+        // The inter-broker listener comes first, because its keystore becomes the controllers' default.
         with_tls.sort_by_key(|(name, _)| *name != inter_broker);
 
         let own_keystore = SettingTemplate::secret_file("{host}.pem");
@@ -289,11 +304,13 @@ impl<'a> ControllerDraft<'a> {
         key.ends_with("ssl.truststore.certificates") || (key.ends_with(LOCATION) && in_file != Some(value))
     }
 
-    /// The broker's login module for a mechanism at a listener, from the places in which Kafka looks (`JaasContext.loadServerContext`).
+    /// The broker's login module for a mechanism at a listener, from the places in which Kafka looks
+    /// (`JaasContext.loadServerContext`).
     fn login_module(&self, listener: &str, mechanism: &str) -> Option<LoginModule> {
         if let Some(text) = self.get_for_listener(listener, &format!("{}.sasl.jaas.config", mechanism.to_lowercase())) {
             return jaas::parse(text).ok();
         }
+
         let class = match mechanism {
             GSSAPI => jaas::KERBEROS_MODULE,
             OAUTHBEARER => jaas::OAUTH_MODULE,
@@ -308,16 +325,15 @@ impl<'a> ControllerDraft<'a> {
             .map(|module| LoginModule { class: module.class.clone(), options: module.options.clone() })
     }
 
-    /// The service name of the brokers' Kerberos principals, and a login module with which a controller logs in as that
-    /// service.
-    fn keytab_login(&self, listener: &str) -> (String, SettingTemplate) {
+    /// Derives a controller's Kerberos login from the broker's login at this listener.
+    fn keytab_login(&self, listener: &str) -> KeytabLogin {
         let options = self.login_module(listener, GSSAPI).map(|module| module.options).unwrap_or_default();
         let principal = options.get("principal").map_or("", String::as_str);
         let service =
             self.get_for_listener(listener, KERBEROS_SERVICE).or(options.get("serviceName").map(String::as_str));
         let service = service.or(principal.split_once('/').map(|(service, _)| service)).unwrap_or("kafka");
         let realm = principal.rsplit_once('@').map(|(_, realm)| realm);
-        (service.to_owned(), SettingTemplate::keytab_login(service, realm))
+        KeytabLogin { service: service.to_owned(), module: SettingTemplate::keytab_login(service, realm) }
     }
 
     fn add_keytabs(&mut self) {
@@ -334,7 +350,7 @@ impl<'a> ControllerDraft<'a> {
             .map(|(name, _)| name.clone())
             .collect();
         for name in names {
-            self.settings.set_template(&key_at(&name, "gssapi.sasl.jaas.config"), &self.keytab_login(&name).1);
+            self.settings.set_template(&key_at(&name, "gssapi.sasl.jaas.config"), &self.keytab_login(&name).module);
             self.copy_for_listener(&[KERBEROS_RULES], &name, &name);
         }
     }
@@ -353,9 +369,10 @@ impl<'a> ControllerDraft<'a> {
         self.settings.set(&key("security.protocol"), protocol);
         self.settings.set(&key("sasl.mechanism"), mechanism);
         if mechanism == GSSAPI {
-            let (service, login) = self.keytab_login(&inter_broker);
-            self.settings.set(&key(KERBEROS_SERVICE), service);
-            return self.settings.set_template(&key("sasl.jaas.config"), &login);
+            let login = self.keytab_login(&inter_broker);
+            self.settings.set(&key(KERBEROS_SERVICE), login.service);
+            self.settings.set_template(&key("sasl.jaas.config"), &login.module);
+            return;
         }
 
         const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -402,7 +419,7 @@ impl<'a> ControllerDraft<'a> {
         // We can't tell which of a plug-in's settings are secret, so all are treated as secrets.
         for key in self.broker.list_plugin_keys() {
             if let Some(value) = self.broker.get(key) {
-                self.settings.copy(key, value, true);
+                self.settings.copy(key, value, Secrecy::Always);
             }
         }
 
@@ -420,17 +437,21 @@ impl<'a> ControllerDraft<'a> {
         ));
     }
 
-    /// The name with which the broker logs in at this listener of the others, if its configuration shows that.
+    /// The user as which the broker logs in at this listener of the other brokers, if its configuration shows that.
     fn find_brokers_login(&self, listener: &str) -> Option<String> {
+        if !self.protocol_of(listener).sasl {
+            return None;
+        }
         match self.broker.get(MECHANISM).unwrap_or(GSSAPI) {
-            _ if !self.protocol_of(listener).sasl => None,
+            // With custom mapping rules we can't tell which name the principal gets.
             GSSAPI if self.get_for_listener(listener, KERBEROS_RULES).is_some() => None,
-            GSSAPI => Some(self.keytab_login(listener).0),
+            GSSAPI => Some(self.keytab_login(listener).service),
             mechanism => self.login_module(listener, mechanism)?.options.remove("username"),
         }
     }
 
-    /// Adds the settings that the controllers must share with these brokers. Where they disagree, `check` has the operator choose.
+    /// Adds the settings that the controllers must share with these brokers. If the brokers disagree about one, `check`
+    /// asks the operator to choose.
     pub fn add_shared_settings(&mut self, brokers: &BrokerFacts, migration_mode: bool) {
         let in_file = ClusterSettings::of_file(self.broker.all());
         let mut all: Vec<_> = brokers.settings.values().cloned().collect();
@@ -480,7 +501,7 @@ impl<'a> ControllerDraft<'a> {
         match fix {
             ConfigFix::Add(line) => {
                 for (key, value) in Properties::parse(&line).unwrap_or_default().iter() {
-                    self.settings.copy(key, value, false);
+                    self.settings.copy(key, value, Secrecy::ByKey);
                 }
             }
             ConfigFix::Copy(key) => self.copy(key),

@@ -100,7 +100,7 @@ impl MigrationFolder {
     /// The text of `zk2kraft.toml` as it is now.
     pub(super) fn read_text(&self) -> Result<String, Failure> {
         let path = self.path.join(FILE_NAME);
-        fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))
+        fs::read_to_string(&path).map_err(|error| describe_unreadable(&path, &error))
     }
 
     /// Turns a broker's line under `[brokers.hosts]` into a comment, if it has one.
@@ -175,8 +175,10 @@ impl MigrationFolder {
             if file.serves_brokers_with_quorum_certificates() {
                 names.extend(split_address(&advertised).map(|(name, _)| name).filter(|name| *name != host));
             }
+
             if !self.has_secret(&quorum_keystore(host)) {
-                // Without this file no controller can be installed, but `status` and `rollback` still work.
+                // The keystore can't be made if the CA's key is lost. That is not an error here, because `status` and
+                // `rollback` work without the keystore. Only the installation of controllers needs it.
                 if self.has_quorum() && !self.has_secret(QUORUM_AUTHORITY_KEY) {
                     missing.insert(
                         quorum_keystore(host),
@@ -191,6 +193,7 @@ impl MigrationFolder {
                 self.read_or_make(QUORUM_AUTHORITY, || certify_authority(&key))?;
                 self.read_or_make(&quorum_keystore(host), || certify_controller(host, &names, &key))?;
             }
+
             for name in &names {
                 if let Err(why) =
                     check_controller(name, self.secret(&quorum_keystore(host)), self.secret(QUORUM_AUTHORITY))
@@ -198,6 +201,7 @@ impl MigrationFolder {
                     missing.insert(quorum_keystore(host), format!("delete it, and a new one is made, because {why}"));
                 }
             }
+
             for name in file.controller_file(member, &Properties::new(), "").required_secret_files {
                 if let Some(stem) = keystore_stem(&name, host) {
                     self.assemble_keystore(stem, host, &file.advertised_hosts(id))?;
@@ -243,21 +247,22 @@ impl MigrationFolder {
             return Err(Failure::usage("no controller is named"));
         };
         let mut properties = file.controller_file(first, &self.read_secret_lines()?, &directory).properties;
+
         let lacks_file = |value: &str| {
             missing.keys().any(|name| value.contains(&format!("{directory}/{}", name.replace(".crt", ".pem"))))
         };
-        let client: Vec<_> = properties
-            .iter()
-            .filter(|(key, _)| key.starts_with(CLIENT_PREFIX))
-            .map(|(key, value)| (key.to_owned(), lacks_file(value)))
-            .collect();
-        let has_login = properties.get(&format!("{CLIENT_PREFIX}sasl.mechanism")).is_none()
-            || properties.get(&format!("{CLIENT_PREFIX}sasl.jaas.config")).is_some();
-        if !has_login || client.iter().any(|(_, lacks_file)| *lacks_file) {
-            for (key, _) in &client {
+        let needs_missing_file =
+            properties.iter().any(|(key, value)| key.starts_with(CLIENT_PREFIX) && lacks_file(value));
+        let lacks_login = properties.get(&format!("{CLIENT_PREFIX}sasl.mechanism")).is_some()
+            && properties.get(&format!("{CLIENT_PREFIX}sasl.jaas.config")).is_none();
+        if lacks_login || needs_missing_file {
+            let client_keys: Vec<String> =
+                properties.keys().filter(|key| key.starts_with(CLIENT_PREFIX)).map(str::to_owned).collect();
+            for key in &client_keys {
                 properties.remove(key);
             }
         }
+
         self.write_secret(LOCAL_FILE, &properties.text()).map(|()| self.secret(LOCAL_FILE))
     }
 
@@ -276,7 +281,10 @@ impl MigrationFolder {
             BTreeMap::from([(file.controllers.own_file(member.0), controller_file.properties.text().into_bytes())]);
         for name in &controller_file.required_secret_files {
             let path = self.secret(name);
-            files.insert(format!("{directory}/{name}"), fs::read(&path).map_err(|error| unreadable(&path, &error))?);
+            files.insert(
+                format!("{directory}/{name}"),
+                fs::read(&path).map_err(|error| describe_unreadable(&path, &error))?,
+            );
         }
         Ok(files)
     }
@@ -332,7 +340,11 @@ impl MigrationFolder {
     /// Removes a file that [`Self::write_nested`] has written, if it is there, and its folder if that is then empty.
     pub(crate) fn remove_nested(&self, name: &str) {
         let path = self.path.join(name);
-        _ = fs::remove_file(&path).map(|()| path.parent().map(fs::remove_dir));
+        if fs::remove_file(&path).is_ok()
+            && let Some(parent) = path.parent()
+        {
+            _ = fs::remove_dir(parent);
+        }
     }
 
     /// Appends those lines of a controller's audit log that this folder's copy does not have yet.
@@ -358,21 +370,21 @@ fn is_controlled_by_others(owner: u32, mode: u32, trusted: &[u32]) -> bool {
     !trusted.contains(&owner) || is_world_writable
 }
 
-/// The name without `.pem`, if it is that of a keystore of `host` whose certificate comes from the operator's
-/// authority.
+/// `name` without `.pem`, if it names a keystore of `host` whose certificate the operator's CA must issue.
 fn keystore_stem<'a>(name: &'a str, host: &str) -> Option<&'a str> {
     let stem = name.strip_suffix(".pem")?;
-    stem.strip_prefix(host).filter(|rest| rest.is_empty() || rest.starts_with(FURTHER_KEYSTORE)).map(|_| stem)
+    let suffix = stem.strip_prefix(host)?;
+    if suffix.is_empty() || suffix.starts_with(FURTHER_KEYSTORE) { Some(stem) } else { None }
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+fn describe_unreadable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::failed(format!("{} can't be read", path.display())).because(error)
 }
 
 fn read_if_present(path: &Path) -> Result<Option<String>, Failure> {
     match fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(|error| unreadable(path, &error)),
+        read => read.map(Some).map_err(|error| describe_unreadable(path, &error)),
     }
 }
 
@@ -389,6 +401,7 @@ fn explain_missing(name: &str, host: &str) -> (String, String) {
         );
         return (format!("{stem}.crt"), how);
     }
+
     let how = match name {
         "zookeeper-login" => "the lines username= and password= of a user of ZooKeeper. If only an observer knows that user, as in docs/guides/kerberos.md, name it in --zookeeper".to_owned(),
         "zookeeper.pem" => "the key and the certificate with which the brokers log in at ZooKeeper, as PEM".to_owned(),

@@ -83,7 +83,7 @@ pub struct ControllersSection {
     pub program: String,
     /// The user as which they run, and Kafka's controllers after them.
     pub user: String,
-    /// The SHA-256 of the jar and the rules of the brokers' exporter, which Kafka's controllers get only if it is named here.
+    /// The SHA-256 of the jar and the rules of the brokers' exporter. Without it Kafka's controllers get no exporter.
     pub(crate) exporter: Option<String>,
     /// Options for Java that Kafka's controllers get, such as those for a JMX port. `{host}` stands for each one's machine.
     #[serde(default)]
@@ -240,20 +240,19 @@ impl BrokersSection {
     /// Validates the settings for the brokers' new launch. Files in `directory` are replaced and deleted, so it must
     /// not be shared between brokers, nor contain the operator's file.
     fn validate_launch(&self, commands: &CommandsSection) -> Result<(), ConfigError> {
-        let is_taken = |id: &i32| self.config_of(NodeId(*id)).starts_with(&(self.directory_of(NodeId(*id)) + "/"));
-        if !self.directory.ends_with("{id}") || self.hosts.keys().any(is_taken) {
+        let contains_operators_file =
+            |id: &i32| self.config_of(NodeId(*id)).starts_with(&(self.directory_of(NodeId(*id)) + "/"));
+        if !self.directory.ends_with("{id}") || self.hosts.keys().any(contains_operators_file) {
             return Err(ConfigError::new("brokers.directory: name a new folder whose name ends with {id}"));
         }
-        if self
-            .add_options
-            .iter()
-            .chain(&self.drop_options)
-            .any(|option| option.len() < 2 || option.contains(char::is_whitespace))
-        {
+
+        let mut options = self.add_options.iter().chain(&self.drop_options);
+        if options.any(|option| option.len() < 2 || option.contains(char::is_whitespace)) {
             return Err(ConfigError::new(
                 "brokers.add_options and brokers.drop_options: write each option as one word",
             ));
         }
+
         if !commands.uses_launcher()
             && commands.start_broker.as_ref().is_some_and(|command| !command.contains("{config}"))
         {
@@ -371,12 +370,28 @@ impl MigrationFile {
         file.validate().map(|()| file)
     }
 
-    /// Refuses values that can't work, by their key.
+    /// Refuses values that can't work. The error names the key of the first one.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let Self { controllers, brokers, .. } = self;
-        let hosts = &self.controllers.hosts;
-        if let Some(odd) = hosts.iter().find(|host| !is_shell_safe(host, "._-")) {
-            return Err(ConfigError::new(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address")));
+        self.validate_controllers()?;
+        self.validate_paths()?;
+        self.validate_names()?;
+        self.validate_commands()?;
+        self.validate_listeners()?;
+        if self.restarts_by_operator && self.statefulset.is_some() {
+            return Err(ConfigError::new("restarts_by_operator: it is for machines, and these brokers are in pods"));
+        }
+        self.validate_addresses()?;
+        self.brokers.validate_launch(&self.commands)?;
+        self.validate_settings()
+    }
+
+    fn validate_controllers(&self) -> Result<(), ConfigError> {
+        let controllers = &self.controllers;
+        let hosts = &controllers.hosts;
+        if let Some(invalid) = hosts.iter().find(|host| !is_shell_safe(host, "._-")) {
+            return Err(ConfigError::new(format!(
+                "controllers.hosts: {invalid:?} is not a host name or an IPv4 address"
+            )));
         }
         if hosts.len().is_multiple_of(2) || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
             return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
@@ -389,7 +404,11 @@ impl MigrationFile {
                 "controllers.add_options: write each option as one word of letters, digits and /._-+@=:,",
             ));
         }
+        Ok(())
+    }
 
+    fn validate_paths(&self) -> Result<(), ConfigError> {
+        let Self { controllers, brokers, .. } = self;
         let paths = [
             ("controllers.directory", &controllers.directory),
             ("controllers.data_directory", &controllers.data_directory),
@@ -404,7 +423,12 @@ impl MigrationFile {
         if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_shell_safe(path, "/._-+@")) {
             return Err(ConfigError::new(format!("{key}: write an absolute path of letters, digits and /._-+@")));
         }
+        Ok(())
+    }
 
+    /// Validates the names of services and users.
+    fn validate_names(&self) -> Result<(), ConfigError> {
+        let Self { controllers, brokers, .. } = self;
         let mut names = Vec::new();
         if let Some(service) = &brokers.service {
             names.push(("brokers.service", service.replace("{id}", "0")));
@@ -419,10 +443,15 @@ impl MigrationFile {
         for user in brokers.users.values() {
             names.push(("brokers.users", user.clone()));
         }
+
         if let Some((key, _)) = names.iter().find(|(_, name)| !is_shell_safe(name, "._-@")) {
             return Err(ConfigError::new(format!("{key}: write a name of letters, digits and ._-@")));
         }
+        Ok(())
+    }
 
+    /// Validates `[commands]` and `reach`.
+    fn validate_commands(&self) -> Result<(), ConfigError> {
         let CommandsSection {
             stop_broker,
             start_broker,
@@ -442,7 +471,8 @@ impl MigrationFile {
                 return Err(ConfigError::new(format!("commands: give all of {names} or none")));
             }
         }
-        let needs_agent = brokers.agent.is_some() && !self.commands.uses_launcher();
+
+        let needs_agent = self.brokers.agent.is_some() && !self.commands.uses_launcher();
         if needs_agent && start_broker.as_ref().is_some_and(|command| !command.contains("{agent}")) {
             return Err(ConfigError::new(
                 "commands.start_broker: it must contain {agent}, as in docs/guides/old-releases.md",
@@ -452,6 +482,11 @@ impl MigrationFile {
         if !self.reach.contains("{host}") && !self.reach.contains("{pod}") {
             return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
         }
+        Ok(())
+    }
+
+    fn validate_listeners(&self) -> Result<(), ConfigError> {
+        let Self { controllers, brokers, .. } = self;
         if usize::from(controllers.port(ControllerPort::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
             return Err(ConfigError::new("controllers.first_port: there are not enough ports after it"));
         }
@@ -461,20 +496,15 @@ impl MigrationFile {
                 brokers.inter_broker_listener
             )));
         }
-        for (key, protocol) in brokers
-            .listeners
-            .values()
-            .map(|protocol| ("brokers.listeners", protocol))
-            .chain([("controllers.protocol", &controllers.protocol)])
-        {
+
+        let brokers_protocols = brokers.listeners.values().map(|protocol| ("brokers.listeners", protocol));
+        for (key, protocol) in brokers_protocols.chain([("controllers.protocol", &controllers.protocol)]) {
             protocol.parse::<SecurityProtocol>().map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
         }
-        if self.restarts_by_operator && self.statefulset.is_some() {
-            return Err(ConfigError::new("restarts_by_operator: it is for machines, and these brokers are in pods"));
-        }
+        Ok(())
+    }
 
-        self.validate_addresses()?;
-        brokers.validate_launch(&self.commands)?;
+    fn validate_settings(&self) -> Result<(), ConfigError> {
         match self.settings.iter().find(|(_, value)| value.is_table() || value.is_array()) {
             Some((key, _)) => Err(ConfigError::new(format!(
                 "settings: put the whole key in quotation marks, and give it one value: \"{key}...\" = \"VALUE\""
@@ -552,11 +582,10 @@ impl MigrationFile {
             + &exceptions("services", &brokers.services);
         let about_agent = "# Beside Kafka 2.8 to 3.4 they need a Java agent, which is removed at the end: see docs/guides/old-releases.md.\n";
         let for_old_releases = line(about_agent, "agent", &brokers.agent);
-        let by_operator = match self.restarts_by_operator {
-            true => {
-                "# Only you change the machines, as docs/guides/ansible.md describes.\nrestarts_by_operator = true\n"
-            }
-            false => "",
+        let by_operator = if self.restarts_by_operator {
+            "# Only you change the machines, as docs/guides/ansible.md describes.\nrestarts_by_operator = true\n"
+        } else {
+            ""
         };
         let listen_host = line("", "listen_host", &controllers.listen_host);
 

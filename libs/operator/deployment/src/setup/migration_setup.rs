@@ -12,7 +12,7 @@ use super::recovery::locate_copies;
 use super::{FILE_NAME, MigrationFile, MigrationFolder};
 use crate::machine::{ContainerTunnel, RemoteMachine};
 
-/// All that the operator has of a migration.
+/// The operator's files for one migration.
 #[derive(Debug, Clone)]
 pub struct MigrationSetup {
     /// The folder with the file and the secrets.
@@ -26,8 +26,14 @@ pub struct MigrationSetup {
 impl MigrationFile {
     /// A tunnel to ZooKeeper and the brokers through the brokers' pods; `None` if the brokers run on machines.
     pub fn open_tunnel(&self) -> Result<Option<ContainerTunnel>, Failure> {
-        let pods = self.brokers.hosts.values().map(|pod| RemoteMachine::new(&self.reach, pod));
-        self.statefulset.as_ref().map(|_| pods.collect::<Result<Vec<_>, _>>().map(ContainerTunnel::through)).transpose()
+        if self.statefulset.is_none() {
+            return Ok(None);
+        }
+        let mut pods = Vec::new();
+        for pod in self.brokers.hosts.values() {
+            pods.push(RemoteMachine::new(&self.reach, pod)?);
+        }
+        Ok(Some(ContainerTunnel::through(pods)))
     }
 }
 
@@ -74,8 +80,9 @@ impl MigrationSetup {
     /// recovery.
     pub fn paths_for(&self, id: NodeId) -> Vec<String> {
         let directory = &self.file.controllers.directory;
-        let needs = self.file.controller_file(self.member(id), &Properties::new(), directory).required_secret_files;
-        needs
+        let secret_files =
+            self.file.controller_file(self.member(id), &Properties::new(), directory).required_secret_files;
+        secret_files
             .iter()
             .map(|name| format!("{directory}/{name}"))
             .chain([self.file.controllers.own_file(id)])
@@ -99,10 +106,14 @@ impl MigrationSetup {
     /// # Errors
     /// As [`Self::derive_kafka_file`].
     pub fn derive_remote_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
-        let here = self.folder.secret("").display().to_string();
-        let there = format!("{}/", self.file.controllers.directory);
+        let local_folder = self.folder.secret("").display().to_string();
+        let remote_folder = format!("{}/", self.file.controllers.directory);
         let file = self.derive_kafka_file(id)?;
-        Ok(file.iter().fold(file.clone(), |file, (key, value)| file.with(key, value.replace(&here, &there))))
+        let mut remote_file = file.clone();
+        for (key, value) in file.iter() {
+            remote_file = remote_file.with(key, value.replace(&local_folder, &remote_folder));
+        }
+        Ok(remote_file)
     }
 
     /// The configuration of the Kafka controller that will replace controller `id`, with the paths of the operator's

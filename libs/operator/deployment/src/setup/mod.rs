@@ -18,7 +18,7 @@ mod migration_setup;
 mod recovery;
 
 pub use self::addresses::QUORUM;
-pub use self::broker_machine::{BrokerIdentity, BrokerMachine};
+pub use self::broker_machine::{BrokerIdentity, BrokerMachine, FoundRelease};
 pub use self::controller_file::SECRETS;
 pub use self::draft::ControllerDraft;
 pub use self::folder::MigrationFolder;
@@ -32,7 +32,7 @@ pub use self::migration_setup::MigrationSetup;
 pub use self::recovery::SavedSetup;
 pub use crate::file_names::FILE_NAME;
 
-/// This many random hexadecimal digits.
+/// Generates `count` random hexadecimal digits. `count` must be even.
 pub fn generate_digits(count: usize) -> Result<String, diagnostics::Failure> {
     let mut bytes = vec![0; count / 2];
     data_directory::random_ids::generate_bytes(&mut bytes)?;

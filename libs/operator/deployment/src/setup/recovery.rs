@@ -78,6 +78,7 @@ impl SavedSetup {
             |file: &MigrationFile| file.statefulset.as_ref().is_some_and(|section| section.source.is_some());
         let has_lost_source = MigrationFile::parse(&text).is_ok_and(|file| has_source(&file));
         let text = replace_line(&text, "source", |line| format!("# {line}"));
+
         let file = MigrationFile::parse(&text)
             .ok()
             .filter(|file| file.reach == reach && file.cluster == cluster && !has_source(file));
@@ -110,6 +111,7 @@ impl SavedSetup {
         {
             return Err(failure);
         }
+
         let mut files = BTreeMap::new();
         for (name, copies) in secrets {
             // The most common copy wins, because one machine may have been given the files of another folder.
@@ -160,6 +162,7 @@ impl SavedSetup {
             .map(|name| (name.as_str(), format!("{directory}/{name}")))
             .chain([(SECRET_LINES, lines)])
             .collect();
+
         let script = ShellScript::new("").for_user(&self.file.controllers.user);
         let script = paths.iter().fold(script, |script, (name, path)| {
             script.then(shell_command!("[ -f {1} ] || fail there is no {1}; emit_file {0} {1}", name, path))

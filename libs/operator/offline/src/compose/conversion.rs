@@ -63,7 +63,7 @@ pub struct SavedConversion {
     before: Option<ClusterInventory>,
 }
 
-fn locate_saved() -> PathBuf {
+fn saved_file_path() -> PathBuf {
     Path::new(WORK_FOLDER).join(SAVED_FILE)
 }
 
@@ -96,12 +96,12 @@ impl SavedConversion {
         })
     }
 
-    /// Adds a log directory of broker `id` to the export, and mounts its `volume`. `rest` is the directory's path
-    /// within the volume.
-    pub(super) fn add_log_dir(&mut self, id: NodeId, volume: &str, rest: &str) {
-        let place = format!("/volumes/{}", self.container.len());
-        self.container.push(format!("--volume={volume}:{place}"));
-        self.export.push(format!("--broker-dir={id}={place}/{rest}"));
+    /// Adds a log directory of broker `id` to the export, and mounts its `volume`. `path_in_volume` is the
+    /// directory's path within that volume.
+    pub(super) fn add_log_dir(&mut self, id: NodeId, volume: &str, path_in_volume: &str) {
+        let mount_point = format!("/volumes/{}", self.container.len());
+        self.container.push(format!("--volume={volume}:{mount_point}"));
+        self.export.push(format!("--broker-dir={id}={mount_point}/{path_in_volume}"));
     }
 
     /// Reads the conversion that was saved in the working directory.
@@ -109,9 +109,9 @@ impl SavedConversion {
     /// # Errors
     /// There is none in this folder.
     pub fn require() -> Result<Self, Failure> {
-        let saved = fs::read(locate_saved()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let saved = fs::read(saved_file_path()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         saved.ok_or_else(|| {
-            Failure::usage(format!("this folder has no {}", locate_saved().display()))
+            Failure::usage(format!("this folder has no {}", saved_file_path().display()))
                 .next("run this where you have run `zk2kraft compose`")
         })
     }
@@ -122,9 +122,12 @@ impl SavedConversion {
     /// # Errors
     /// Docker can't be asked.
     pub async fn find_interrupted() -> Result<Option<Self>, Failure> {
-        let Some(saved) = Self::require().ok().filter(|saved| !has_override(saved.project.override_file())) else {
+        let Ok(saved) = Self::require() else { return Ok(None) };
+        let is_finished = has_override(saved.project.override_file());
+        if is_finished {
             return Ok(None);
-        };
+        }
+
         let running = saved.run_on_services(&["ps", "--quiet"]).await?;
         if running.is_empty() { Ok(Some(saved)) } else { Ok(None) }
     }
@@ -180,21 +183,26 @@ impl SavedConversion {
     }
 
     pub(super) async fn try_program(&self) -> Result<(), Failure> {
-        match self.run_program(&["--version"]).await? {
-            output if output.status.success() => Ok(()),
-            output => Err(Failure::failed("zk2kraft does not run in the brokers' image")
-                .why(String::from_utf8_lossy(&output.stderr).trim().to_owned())
-                .next("use the static program of docs/guides/install.md, on the machine where Docker runs")),
+        let output = self.run_program(&["--version"]).await?;
+        if output.status.success() {
+            return Ok(());
         }
+        Err(Failure::failed("zk2kraft does not run in the brokers' image")
+            .why(String::from_utf8_lossy(&output.stderr).trim().to_owned())
+            .next("use the static program of docs/guides/install.md, on the machine where Docker runs"))
     }
 
-    async fn run_export(&self, more: &[&str]) -> Result<(), Failure> {
+    async fn run_export(&self, extra_flags: &[&str]) -> Result<(), Failure> {
         let mut arguments = vec!["export", "--combined", "--json"];
         arguments.extend(self.export.iter().map(String::as_str));
-        arguments.extend(more);
+        arguments.extend(extra_flags);
         let output = self.run_program(&arguments).await?;
+        if output.status.success() {
+            return Ok(());
+        }
+
+        // With `--json`, `export` prints its failure as a JSON object.
         match String::from_utf8_lossy(&output.stdout).lines().rev().find_map(|line| serde_json::from_str(line).ok()) {
-            _ if output.status.success() => Ok(()),
             Some(Value::Object(fields)) => Err(failure_of_object(&fields)),
             _ => Err(Failure::failed("the container that converts the volumes has failed")
                 .why(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
@@ -211,11 +219,13 @@ impl SavedConversion {
         let is_resumed = self.before.is_some();
         if !is_resumed {
             self.before = Some(self.take_inventory().await?);
-            write_private(&locate_saved(), &serde_json::to_vec(&self).map_err(Failure::from_error)?)
-                .map_err(Failure::unwritten(&locate_saved()))?;
+            write_private(&saved_file_path(), &serde_json::to_vec(&self).map_err(Failure::from_error)?)
+                .map_err(Failure::unwritten(&saved_file_path()))?;
         }
+
         on_progress("stopping the brokers");
         self.run_on_services(&["stop", "--timeout=120"]).await?;
+
         let deadline = Instant::now() + SESSION_ENDS_WITHIN;
         while let Err(failure) = self.run_export(&["--dry-run"]).await {
             if is_any_broker_alive(&failure) && Instant::now() < deadline {
@@ -227,6 +237,7 @@ impl SavedConversion {
                 return Err(failure.why("no volume was changed, and the brokers are started again"));
             }
         }
+
         self.run_export(&[]).await.map_err(|failure| {
             failure.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
         })?;
@@ -250,6 +261,7 @@ impl SavedConversion {
             }
             return Err(failure);
         }
+
         for folder in self.services.iter().map(|service| Path::new(FOLDER).join(service)).chain([WORK_FOLDER.into()]) {
             fs::remove_dir_all(&folder).map_err(Failure::unwritten(&folder))?;
         }
@@ -266,6 +278,7 @@ impl SavedConversion {
         if !has_override(override_file) {
             return Err(Failure::blocked(format!("there is no {override_file}")).next("run `zk2kraft compose` again"));
         }
+
         let before = self.before.clone().unwrap_or_default();
         let mut deadline = Instant::now() + STARTED_WITHIN;
         on_progress("comparing the cluster with what it was before the stop; the nodes get three minutes to start");

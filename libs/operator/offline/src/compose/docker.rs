@@ -22,12 +22,13 @@ pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure
 
 /// Runs `docker`, and returns its trimmed standard output. Fails unless it exits successfully.
 pub(super) async fn run_docker(arguments: &[&str]) -> Result<String, Failure> {
-    match attempt_docker(arguments).await? {
-        output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
-        output => Err(Failure::failed(format!("`docker {}` has failed", arguments.join(" ")))
-            .why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim()))
-            .next("fix that, then run the same command again, in the folder with the compose file")),
+    let output = attempt_docker(arguments).await?;
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
     }
+    Err(Failure::failed(format!("`docker {}` has failed", arguments.join(" ")))
+        .why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim()))
+        .next("fix that, then run the same command again, in the folder with the compose file"))
 }
 
 pub(super) async fn read_json(arguments: &[&str]) -> Result<Value, Failure> {
@@ -54,7 +55,7 @@ pub(super) struct ServiceContainer {
     pub(super) id: String,
     pub(super) definition: ContainerDefinition,
     /// Whether the container uses the host's network, where the names of services don't resolve.
-    pub(super) is_on_host: bool,
+    pub(super) uses_host_network: bool,
     /// Docker's name for each anonymous volume, by the path at which it is mounted.
     pub(super) anonymous_volumes: BTreeMap<String, String>,
 }
@@ -99,7 +100,7 @@ impl ServiceContainer {
             keeps_name: declared["hostname"].is_string() || declared["network_mode"] == "host",
             ..ContainerDefinition::default()
         };
-        Ok(Self { id, definition, is_on_host: declared["network_mode"] == "host", anonymous_volumes })
+        Ok(Self { id, definition, uses_host_network: declared["network_mode"] == "host", anonymous_volumes })
     }
 
     /// The host ports that Docker has chosen by itself, and will choose anew for the next container.

@@ -10,7 +10,7 @@ use kafka_wire::client::{BrokerSettings, key_at};
 use kafka_wire::settings::client_settings_among_controllers;
 use metadata_core::id::NodeId;
 
-/// The user and the password with which the nodes log in at each other's controllers.
+/// The user and the password with which the nodes log in to each other's controllers.
 pub(super) struct QuorumLogin {
     pub(super) user: String,
     pub(super) password: String,

@@ -12,6 +12,8 @@ use serde_json::Value;
 use super::project::{ComposeProject, USUAL_OVERRIDE, read_variable};
 
 const PLACEHOLDER_COMMENT: &str = "# A placeholder, which `zk2kraft compose` will replace.\n";
+
+/// A dummy service that mounts `./`. Compose's merged configuration shows whether it was read, and where `./` is.
 const PROBE_SERVICE: &str = "zk2kraft-probe";
 
 /// Whether the file `name` exists, and is more than our placeholder.
@@ -46,17 +48,17 @@ pub(super) async fn withdraw_override(project: &ComposeProject) -> Result<(), Fa
     Ok(())
 }
 
-/// What compose makes of an override file in the working directory.
+/// How compose treats an override file in the working directory.
 #[derive(Debug, PartialEq, Eq)]
 enum OverrideUse {
     Read,
     Ignored,
-    /// It looks for the file's relative paths in this other folder.
+    /// Compose reads the file, but resolves its relative paths in this other folder.
     ReadElsewhere(String),
 }
 
 impl OverrideUse {
-    /// `config` is the output of `docker compose config` while the file has the probe.
+    /// `config` is the output of `docker compose config` while the override file defines [`PROBE_SERVICE`].
     fn of(config: &Value, is_working_directory: impl Fn(&str) -> bool) -> Self {
         match config["services"][PROBE_SERVICE]["volumes"][0]["source"].as_str() {
             None => Self::Ignored,
@@ -74,6 +76,7 @@ pub(super) async fn require_override_is_read(project: &ComposeProject) -> Result
     write_placeholder(project, &format!("{PROBE_SERVICE}: {{image: none, volumes: [\"./:/probe\"]}}"))?;
     let config = project.with_override().read_config().await;
     withdraw_override(project).await?;
+
     let here = fs::canonicalize(".").map_err(Failure::from_error)?;
     match OverrideUse::of(&config?, |folder| fs::canonicalize(folder).is_ok_and(|path| path == here)) {
         OverrideUse::Read => Ok(()),

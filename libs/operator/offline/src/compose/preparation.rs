@@ -20,6 +20,7 @@ use kafka_config::kraft_mode::needed_at_start;
 use kafka_config::{Properties, QuorumVoters};
 use kafka_wire::client::BrokerSettings;
 use launch::CONTAINER_FOLDER;
+use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use preflight::{ZooKeeperSource, gather};
 use serde_json::{Value, json};
@@ -60,11 +61,13 @@ struct ComposeBroker {
 /// permissions of [`FOLDER`] keep the host's other users out.
 fn write_for_container(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
     let path = folder.join(name);
-    let writing = fs::create_dir_all(folder).and_then(|()| fs::set_permissions(folder, Permissions::from_mode(0o755)));
-    let writing = writing
-        .and_then(|()| fs::write(&path, bytes))
-        .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o644)));
-    writing.map_err(Failure::unwritten(&path))
+    let write = || -> std::io::Result<()> {
+        fs::create_dir_all(folder)?;
+        fs::set_permissions(folder, Permissions::from_mode(0o755))?;
+        fs::write(&path, bytes)?;
+        fs::set_permissions(&path, Permissions::from_mode(0o644))
+    };
+    write().map_err(Failure::unwritten(&path))
 }
 
 /// Writes the settings and files with which a broker logs in at ZooKeeper and at the other brokers, so that we can log
@@ -103,14 +106,15 @@ fn find_addresses(
     facts: &ClusterFacts,
     listener: &str,
 ) -> Result<BTreeMap<i32, BrokerAddress>, Failure> {
-    if let Some(id) =
-        facts.zookeeper.registrations.keys().find(|id| brokers.iter().all(|named| named.broker.id != **id))
-    {
+    let is_named = |id: &NodeId| brokers.iter().any(|compose_broker| compose_broker.broker.id == *id);
+    if let Some(id) = facts.zookeeper.registrations.keys().find(|id| !is_named(id)) {
         return Err(Failure::blocked(format!("broker {id} runs, and its service is not named"))
             .with_code(MessageCode::BrokerUnnamed.about(id))
             .next("name the services of all brokers, because they are converted together"));
     }
-    let find = |ComposeBroker { container, broker }: &ComposeBroker| {
+
+    let mut addresses = BTreeMap::new();
+    for ComposeBroker { container, broker } in brokers {
         let registered =
             facts.zookeeper.registrations.get(&broker.id).and_then(|registration| registration.endpoints.get(listener));
         let address = registered.and_then(|endpoint| {
@@ -121,29 +125,32 @@ fn find_addresses(
                 protocol: endpoint.security_protocol.clone(),
             })
         });
-        let absent = || {
-            Failure::blocked(format!("the broker of {} is not in ZooKeeper", broker.name()))
-                .next("wait until it has started")
+        let Some(address) = address else {
+            return Err(Failure::blocked(format!("the broker of {} is not in ZooKeeper", broker.name()))
+                .next("wait until it has started"));
         };
-        Ok((broker.id.0, address.ok_or_else(absent)?))
-    };
-    brokers.iter().map(find).collect()
+        addresses.insert(broker.id.0, address);
+    }
+    Ok(addresses)
 }
 
 /// Chooses each controller's address: the name of its service, and a free port. The broker's own host is used instead
 /// on the host's network, where services have no names, and with TLS, where the name must match the certificate.
 fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddress>) -> QuorumVoters {
-    let mut taken = BTreeSet::from_iter(brokers.iter().flat_map(|named| &named.broker.process.ports).copied());
+    let mut taken =
+        BTreeSet::from_iter(brokers.iter().flat_map(|compose_broker| &compose_broker.broker.process.ports).copied());
     let mut voters = QuorumVoters::default();
-    for (ComposeBroker { container, broker }, address) in
-        brokers.iter().filter_map(|named| Some((named, addresses.get(&named.broker.id.0)?)))
-    {
+    for ComposeBroker { container, broker } in brokers {
+        let Some(address) = addresses.get(&broker.id.0) else { continue };
         let port = (FIRST_PORT..u16::MAX).find(|port| !taken.contains(port)).unwrap_or(FIRST_PORT);
-        if container.is_on_host {
+        if container.uses_host_network {
             taken.insert(port);
         }
-        let host =
-            if container.is_on_host || address.protocol.ends_with("SSL") { &address.host } else { broker.name() };
+        let host = if container.uses_host_network || address.protocol.ends_with("SSL") {
+            &address.host
+        } else {
+            broker.name()
+        };
         voters.0.insert(broker.id, format!("{host}:{port}"));
     }
     voters
@@ -233,21 +240,21 @@ fn write_node(
         write_for_container(&folder, name, bytes)?;
     }
 
-    let mut kept = String::new();
+    let mut kept_mounts = String::new();
     for volume in kept_volumes {
-        kept += &format!(", {}", json!(format!("{}:{}", volume.name, volume.path)));
+        kept_mounts += &format!(", {}", json!(format!("{}:{}", volume.name, volume.path)));
     }
     let build = if declared["build"].is_null() { "" } else { "    build: !reset null\n" };
     Ok(format!(
         "  {name}:\n    image: {}\n{build}    user: \"{user}:{group}\"\n    entrypoint: [bash, {CONTAINER_FOLDER}/{name}.sh]\n    \
-         volumes: [\"./{FOLDER}/{name}:{CONTAINER_FOLDER}:ro\"{kept}]\n",
+         volumes: [\"./{FOLDER}/{name}:{CONTAINER_FOLDER}:ro\"{kept_mounts}]\n",
         json!(image)
     ))
 }
 
 fn require_no_override(project: &ComposeProject) -> Result<(), Failure> {
-    let own = [project.override_file()];
-    let names: &[&str] = if project.must_name_override() { &own } else { &OVERRIDE_FILES };
+    let named_override = [project.override_file()];
+    let names: &[&str] = if project.must_name_override() { &named_override } else { &OVERRIDE_FILES };
     let Some(name) = names.iter().find(|name| has_override(name)) else { return Ok(()) };
     let compose = project.with_override().render_command();
     Err(Failure::blocked(format!("there is a {name} already"))
@@ -278,11 +285,13 @@ pub async fn prepare_conversion(
     let brokers = try_join_all(request.services.iter().map(read)).await?;
 
     let Some(first) = brokers.first() else { return Err(Failure::usage("no service is named")) };
-    if let Some(other) = brokers.iter().find(|named| named.broker.found.config.get("zookeeper.connect").is_none()) {
+    if let Some(other) =
+        brokers.iter().find(|compose_broker| compose_broker.broker.found.config.get("zookeeper.connect").is_none())
+    {
         return Err(Failure::blocked(format!("{} does not run on ZooKeeper", other.broker.name()))
             .next("name only brokers that do"));
     }
-    if let Some(other) = brokers.iter().find(|named| named.broker.cluster != first.broker.cluster) {
+    if let Some(other) = brokers.iter().find(|compose_broker| compose_broker.broker.cluster != first.broker.cluster) {
         return Err(Failure::blocked(format!(
             "{} and {} belong to different clusters",
             first.broker.name(),
@@ -340,8 +349,10 @@ pub async fn prepare_conversion(
         config.controllers_listener().clone_into(&mut facts.controllers.own_listener);
 
         let files = broker.derive_files(&node, &image, &definition, [&[], &[]]).await?;
+
         let ((mut machine, _), counters) = tokio::join!(broker.inspect(&definition, &[]), broker.read_counters());
         image.try_files(&files, &mut machine).await?;
+
         let mut advertised = cluster
             .zookeeper
             .registrations

@@ -112,7 +112,7 @@ impl ComposeProject {
         command
     }
 
-    fn list_words<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {
+    fn list_docker_arguments<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {
         let mut words = vec!["compose"];
         for file in &self.files {
             words.extend(["--file", file]);
@@ -122,16 +122,16 @@ impl ComposeProject {
     }
 
     pub(super) async fn attempt(&self, arguments: &[&str]) -> Result<Output, Failure> {
-        attempt_docker(&self.list_words(arguments)).await
+        attempt_docker(&self.list_docker_arguments(arguments)).await
     }
 
     pub(super) async fn run(&self, arguments: &[&str]) -> Result<String, Failure> {
-        run_docker(&self.list_words(arguments)).await
+        run_docker(&self.list_docker_arguments(arguments)).await
     }
 
     /// The project's merged configuration, with its variables filled in.
     pub(super) async fn read_config(&self) -> Result<Value, Failure> {
-        read_json(&self.list_words(&["config", "--format=json"])).await
+        read_json(&self.list_docker_arguments(&["config", "--format=json"])).await
     }
 
     pub(super) fn reach_service(&self, service: &str) -> Result<RemoteMachine, Failure> {

@@ -37,17 +37,17 @@ pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure
             reasons.push(format!("{}/__cluster_metadata-0 has been written to", dir.path.display()));
         }
     }
-    match reasons.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::blocked("ZooKeeper may no longer have this cluster's metadata, so nothing was changed")
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::blocked("ZooKeeper may no longer have this cluster's metadata, so nothing was changed")
             .whys(reasons)
             .with_code(MessageCode::MetadataLogUsed)
             .next("if Kafka has started here in KRaft mode, the migration is done: go on with the new release, and move nothing")
             .next(
                 "only if the brokers last ran on ZooKeeper is that directory left from a migration that was rolled back, or a topic of \
                  yours: move it out of the volume, or delete that topic",
-            )),
-    }
+            ))
 }
 
 fn find_unnamed_brokers(request: &ExportRequest, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
@@ -65,7 +65,8 @@ fn find_unnamed_brokers(request: &ExportRequest, brokers: &NamedBrokers, image: 
 pub(super) fn plan_quorum(
     request: &ExportRequest,
     brokers: &NamedBrokers,
-    (image, checked): (&MetadataImage, &CheckedBrokers),
+    image: &MetadataImage,
+    checked: &CheckedBrokers,
     reasons: &mut Vec<String>,
 ) -> CombinedQuorum {
     let named: BTreeSet<NodeId> = brokers.logs.iter().map(|broker| broker.id).collect();
@@ -94,13 +95,9 @@ pub(super) fn plan_quorum(
             QuorumVoters::default()
         }),
     };
-    reasons.extend(
-        voters
-            .0
-            .keys()
-            .filter(|id| !named.contains(id))
-            .map(|id| format!("--quorum-voters names {id}, which is not among the brokers that are converted")),
-    );
+    for id in voters.0.keys().filter(|id| !named.contains(id)) {
+        reasons.push(format!("--quorum-voters names {id}, which is not among the brokers that are converted"));
+    }
     CombinedQuorum { metadata_dirs: find_metadata_dirs(&brokers.logs, |id| voters.0.contains_key(&id)), voters }
 }
 
@@ -122,6 +119,7 @@ pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
 pub fn undo_export(request: &ExportRequest) -> Result<Vec<PathBuf>, Failure> {
     let mut brokers = NamedBrokers::read(request)?;
     refuse_used_logs(&mut brokers)?;
+
     let dirs: Vec<_> = brokers.logs.iter().flat_map(|broker| &broker.dirs).collect();
     let mut reasons: Vec<_> = brokers.find_foreign_owners().collect();
     // All brokers must be named, because Kafka may have run on those that are left out. If a `meta.properties` is
@@ -130,17 +128,18 @@ pub fn undo_export(request: &ExportRequest) -> Result<Vec<PathBuf>, Failure> {
     if let Some(dir) = dirs.iter().find(|dir| is_converted(dir) && dir.path.join(PARTITION_DIR).exists()) {
         reasons.extend(find_unnamed_brokers(request, &brokers, &LogOnDisk::read(&dir.path, None)?.image));
     }
-    reasons.extend(
-        dirs.iter().filter_map(|dir| Some(format!("{} is in use by {}", dir.path.display(), dir.held_by.as_ref()?))),
-    );
-    reasons.extend(
-        dirs.iter()
-            .filter(|dir| dir.properties.is_none())
-            .map(|dir| format!("{} has no meta.properties", dir.path.display())),
-    );
+    for dir in &dirs {
+        if let Some(holder) = &dir.held_by {
+            reasons.push(format!("{} is in use by {holder}", dir.path.display()));
+        }
+    }
+    for dir in dirs.iter().filter(|dir| dir.properties.is_none()) {
+        reasons.push(format!("{} has no meta.properties", dir.path.display()));
+    }
     if !reasons.is_empty() {
         return Err(Failure::blocked("the export can't be undone").whys(reasons).next("nothing was changed"));
     }
+
     let cluster_id = dirs.iter().filter_map(|dir| Some(dir.properties.as_ref()?.1.cluster_id.as_str())).max();
     run_steps(list_undo_steps(&brokers.logs, cluster_id.unwrap_or_default()))?;
     Ok(dirs.iter().map(|dir| dir.path.clone()).collect())

@@ -43,7 +43,7 @@ pub struct ExportPlan {
     pub checked_brokers: CheckedBrokers,
     /// The first hundred warnings.
     pub warnings: Vec<String>,
-    /// How many there are.
+    /// The number of all warnings, including those that are not listed.
     pub warning_count: u64,
     /// How many topics were marked for deletion.
     pub pending_deletions: u64,
@@ -68,16 +68,16 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
         reasons.extend(brokers.find_foreign_owners());
     }
     if let Some(dir) = &request.data_dir {
-        reasons.extend(check_target(dir)?);
+        reasons.extend(check_data_dir(dir)?);
     }
 
     let cluster_id = stopped.summary.cluster_id.clone();
-    let read = load(request, zookeeper, &cluster_id, known_topic_ids(&brokers.logs)).await;
-    let (records, store) = match read {
-        Ok(read) => read,
+    let loaded = load_records(request, zookeeper, &cluster_id, known_topic_ids(&brokers.logs)).await;
+    let (records, store) = match loaded {
+        Ok(loaded) => loaded,
         Err(error) if error.kind() == ErrorKind::Invalid => {
             reasons.extend(explain_invalid_metadata(&error));
-            return Err(refused(request, &stopped, reasons));
+            return Err(build_refusal(request, &stopped, reasons));
         }
         Err(error) => {
             let next_step = if error.kind() == ErrorKind::Unauthorized {
@@ -89,12 +89,12 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
         }
     };
 
-    let prepared =
-        prepare(records, request.metadata_version, stopped.time, &request.absent_brokers).map_err(contradiction)?;
+    let prepared = prepare(records, request.metadata_version, stopped.time, &request.absent_brokers)
+        .map_err(explain_contradiction)?;
     let node_id = request.node_id;
     let mut checked = check_brokers(&brokers.logs, &prepared.image, &cluster_id);
     let quorum = if request.combined {
-        Some(plan_quorum(request, &brokers, (&prepared.image, &checked), &mut reasons))
+        Some(plan_quorum(request, &brokers, &prepared.image, &checked, &mut reasons))
     } else {
         reasons.extend(check_controller(request, &brokers, &prepared.image));
         None
@@ -118,7 +118,7 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
     reasons.append(&mut checked.problems);
     checked.notes.extend(describe_leaderless_partitions(&prepared.image, &request.absent_brokers));
     if !reasons.is_empty() {
-        return Err(refused(request, &stopped, reasons));
+        return Err(build_refusal(request, &stopped, reasons));
     }
 
     // Replicas are assigned only to directories whose id is already on disk, or is written by this export. Combined
@@ -126,12 +126,12 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
     // These nodes report the directories of their replicas themselves.
     let has_reliable_id =
         |conversion: &&DirectoryConversion| !request.combined && (request.convert_brokers || conversion.is_done);
-    let ids: Vec<_> =
+    let reliable_ids: Vec<_> =
         checked.conversions.iter().filter(has_reliable_id).map(|conversion| conversion.directory_id).collect();
     let image = assign_directories(&prepared.image, |topic_id, partition, broker| {
-        checked.replica_directories.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
+        checked.replica_directories.get(&(topic_id, partition, broker)).filter(|id| reliable_ids.contains(id)).copied()
     });
-    let prepared = ExportMetadata { image: image.map_err(contradiction)?, ..prepared };
+    let prepared = ExportMetadata { image: image.map_err(explain_contradiction)?, ..prepared };
 
     let imported = store.last_import().unwrap_or_default();
     let warnings = stopped.notes.iter().cloned().chain(imported.warnings.iter().map(ToString::to_string));
@@ -205,11 +205,11 @@ fn warn_of_missing_topic_ids(brokers: &NamedBrokers, image: &MetadataImage, clus
 
 /// A note on partitions that have no leader until an absent broker is back, if there are any.
 fn describe_leaderless_partitions(image: &MetadataImage, absent: &BTreeSet<NodeId>) -> Option<String> {
-    let waits = |isr: &[NodeId]| !isr.is_empty() && isr.iter().all(|id| absent.contains(id));
+    let is_all_absent = |isr: &[NodeId]| !isr.is_empty() && isr.iter().all(|id| absent.contains(id));
     let mut waiting = image
         .topics()
         .all_partitions()
-        .filter(|(_, partition)| waits(&partition.isr))
+        .filter(|(_, partition)| is_all_absent(&partition.isr))
         .map(|(key, _)| format!("{}-{}", image.topics().name(key.topic_id).map_or("", |name| name), key.partition));
     let first = waiting.next()?;
     Some(format!(
@@ -218,7 +218,7 @@ fn describe_leaderless_partitions(image: &MetadataImage, absent: &BTreeSet<NodeI
     ))
 }
 
-fn refused(request: &ExportRequest, stopped: &StoppedCluster, reasons: Vec<String>) -> Failure {
+fn build_refusal(request: &ExportRequest, stopped: &StoppedCluster, reasons: Vec<String>) -> Failure {
     let into = request.data_dir.as_ref().map(|dir| format!(" into {}", dir.display())).unwrap_or_default();
     let mut failure = Failure::blocked(format!("cluster {} must not be exported{into}", stopped.summary.cluster_id))
         .whys(reasons)
@@ -230,12 +230,12 @@ fn refused(request: &ExportRequest, stopped: &StoppedCluster, reasons: Vec<Strin
     failure
 }
 
-fn contradiction(error: metadata_core::image::ReplayError) -> Failure {
+fn explain_contradiction(error: metadata_core::image::ReplayError) -> Failure {
     Failure::damaged("the metadata in ZooKeeper contradicts itself").because(&error)
 }
 
 /// Why the directory can't be written into, if it can't.
-fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
+fn check_data_dir(dir: &Path) -> Result<Option<String>, Failure> {
     let dir_name = dir.display();
     let reason = match occupancy(dir).map_err(explain_store_error)? {
         DirectoryOccupancy::Free | DirectoryOccupancy::Begun => None,
@@ -250,7 +250,7 @@ fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
     Ok(reason)
 }
 
-async fn load(
+async fn load_records(
     request: &ExportRequest,
     zookeeper: &ZooKeeperTarget,
     cluster_id: &str,

@@ -78,7 +78,7 @@ pub(super) fn prepare(
     for VersionedRecord { record, .. } in records {
         match record {
             MetadataRecord::Partition(partition) => {
-                let isr = in_sync(&partition, absent);
+                let isr = choose_exported_isr(&partition, absent);
                 delta.replay(&PartitionRecord { leader: NodeId::NONE, isr, ..partition }.into())?;
             }
             MetadataRecord::Config(config) => {
@@ -108,7 +108,7 @@ fn list_config_names(records: &[VersionedRecord]) -> BTreeMap<(i8, String), BTre
 }
 
 /// The in-sync replicas as they are exported.
-fn in_sync(partition: &PartitionRecord, absent: &BTreeSet<NodeId>) -> Vec<NodeId> {
+fn choose_exported_isr(partition: &PartitionRecord, absent: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let replicas: Vec<_> = partition.isr.iter().copied().filter(|id| partition.replicas.contains(id)).collect();
     if replicas.is_empty() {
         return partition.isr.clone();
@@ -214,7 +214,11 @@ mod tests {
             (&[7, 2], &[2], &[2]),
         ] {
             let partition = PartitionRecord { replicas: ids(&[1, 2]), isr: ids(isr), ..Default::default() };
-            assert_eq!(in_sync(&partition, &ids(absent).into_iter().collect()), ids(expected), "{isr:?} {absent:?}");
+            assert_eq!(
+                choose_exported_isr(&partition, &ids(absent).into_iter().collect()),
+                ids(expected),
+                "{isr:?} {absent:?}"
+            );
         }
     }
 

@@ -24,11 +24,11 @@ pub fn list_cautions(request: &ExportRequest, configs: &[(NodeId, BrokerConfig)]
                  same password in place of {PASSWORD_PLACEHOLDER} on all nodes; on a shared network, use SASL_SSL"
             ));
         }
-        cautions.extend(list_plugins(&config.without_zookeeper()).into_iter().map(
-            |PluginClass { name, setting, .. }| {
-                format!("{name} must work with the new release and without ZooKeeper, on every node that has {setting}")
-            },
-        ));
+        for PluginClass { name, setting, .. } in list_plugins(&config.without_zookeeper()) {
+            cautions.insert(format!(
+                "{name} must work with the new release and without ZooKeeper, on every node that has {setting}"
+            ));
+        }
         if let Some(port) = local_port
             && config.listeners().iter().any(|listener| listener.ends_with(&format!(":{port}")))
         {
@@ -52,11 +52,9 @@ pub fn list_metadata_dirs<'a>(request: &'a ExportRequest, plan: &'a ExportPlan) 
 pub fn list_files(request: &ExportRequest, plan: &ExportPlan) -> Vec<String> {
     let mut files: Vec<String> = Vec::new();
     if request.converts() {
-        let topic_ids = plan.checked_brokers.without_topic_id.iter();
-        files.extend(
-            topic_ids
-                .map(|missing| missing.dir.join(&missing.replica).join("partition.metadata").display().to_string()),
-        );
+        for missing in &plan.checked_brokers.without_topic_id {
+            files.push(missing.dir.join(&missing.replica).join("partition.metadata").display().to_string());
+        }
         for conversion in plan.checked_brokers.conversions.iter().filter(|conversion| !conversion.is_done) {
             let names = if conversion.is_new { &["meta.properties"][..] } else { &[BACKUP, "meta.properties"] };
             files.extend(names.iter().map(|name| conversion.dir.join(name).display().to_string()));
@@ -82,19 +80,16 @@ pub fn count_records_by_type(plan: &ExportPlan) -> BTreeMap<&'static str, u64> {
 /// The proposed configurations beside a separate controller, by node, without secrets.
 pub fn propose_configs(request: &ExportRequest, plan: &ExportPlan) -> BTreeMap<String, Vec<String>> {
     let node_id = request.node_id;
-    let alone = || QuorumVoters([(node_id, request.controller.clone())].into());
-    let voters = request.quorum_voters.clone().unwrap_or_else(alone);
+    let single_voter = || QuorumVoters([(node_id, request.controller.clone())].into());
+    let voters = request.quorum_voters.clone().unwrap_or_else(single_voter);
     let data_dir = request.data_dir.clone().unwrap_or_else(|| "the controller's --data-dir".into());
     let quorum = QuorumAddresses { node_id, voters, data_dir };
-    let mut proposals: BTreeMap<_, _> = plan
-        .brokers
-        .configs
-        .iter()
-        .map(|(id, config)| {
-            let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
-            (format!("broker {id}"), format_redacted_lines(&config.as_broker(*id, &quorum)))
-        })
-        .collect();
+
+    let mut proposals = BTreeMap::new();
+    for (id, config) in &plan.brokers.configs {
+        let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
+        proposals.insert(format!("broker {id}"), format_redacted_lines(&config.as_broker(*id, &quorum)));
+    }
     if let Some((_, config)) = plan.brokers.configs.first() {
         proposals
             .insert(format!("controller {}", quorum.node_id), format_redacted_lines(&config.as_controller(&quorum)));

@@ -30,19 +30,19 @@ pub struct RunbookFacts {
     pub partitions: usize,
     /// The brokers' listeners, by name.
     pub listeners: BTreeMap<String, SecurityProtocol>,
-    /// Those at which clients authenticate with mTLS alone.
+    /// The listeners at which clients authenticate with mTLS alone.
     pub mtls_listeners: BTreeSet<String>,
     /// The brokers' `control.plane.listener.name`, in upper case.
     pub control_plane_listener: Option<String>,
-    /// The listener between brokers; `None` if they have several, and did not say which one it is.
+    /// The inter-broker listener; `None` if the brokers have several listeners, and did not say which one it is.
     pub inter_broker_listener: Option<String>,
-    /// The address at that listener of each broker that runs.
+    /// Each running broker's address at the inter-broker listener, or else at its first listener.
     pub addresses: BTreeMap<i32, String>,
-    /// The rack of each of them.
+    /// Each running broker's rack.
     pub racks: BTreeMap<i32, Option<String>>,
-    /// The order of their restarts.
+    /// The order of the brokers' restarts.
     pub schedule: RestartSchedule,
-    /// The oldest of their releases, if it is before 3.5.
+    /// The oldest release that a broker runs, if it is before 3.5.
     pub old_release: Option<BrokerRelease>,
     /// The oldest `inter.broker.protocol.version`.
     pub protocol: Option<ProtocolVersion>,
@@ -51,7 +51,7 @@ pub struct RunbookFacts {
 }
 
 impl RunbookFacts {
-    /// What ZooKeeper and its brokers show.
+    /// Selects what a runbook needs from the facts that a check has gathered.
     pub fn of(facts: &ClusterFacts, choices: OperatorChoices) -> Self {
         let mut result = Self { choices, ..Self::default() };
         let settings = || facts.brokers.settings.values();
@@ -61,7 +61,7 @@ impl RunbookFacts {
         result.protocol = facts.brokers.protocols.values().min().copied();
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         result.mtls_listeners = result.listeners.keys().filter(has_mtls).cloned().collect();
-        // The first of these is the inter-broker listener. A second one is the control plane's.
+        // `listeners_for_controller` yields the inter-broker listener, and then the control plane listener, if any.
         result.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
 
         let only_listener = if result.listeners.len() == 1 { result.listeners.keys().next().cloned() } else { None };
@@ -70,9 +70,9 @@ impl RunbookFacts {
             facts.controllers.inter_broker_listener.clone().or(reported_listener).or(only_listener);
         for (id, broker) in &facts.zookeeper.registrations {
             let inter_broker = result.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
-            result
-                .addresses
-                .extend(inter_broker.or(broker.endpoints.values().next()).map(|endpoint| (id.0, endpoint.to_string())));
+            if let Some(endpoint) = inter_broker.or(broker.endpoints.values().next()) {
+                result.addresses.insert(id.0, endpoint.to_string());
+            }
             result.racks.insert(id.0, broker.rack.clone());
         }
 

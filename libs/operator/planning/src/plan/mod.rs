@@ -2,7 +2,8 @@
 //! [`crate::report`] puts it on a page.
 //!
 //! - `facts`: what is known of the cluster;
-//! - `steps`: what follows from them; `ports`: what firewalls must allow.
+//! - `steps`: the steps that follow from those facts;
+//! - `ports`: what firewalls must allow.
 
 mod facts;
 mod ports;
@@ -30,9 +31,9 @@ pub struct Runbook {
 /// Something that must be there before the controllers start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RunbookPrerequisite {
-    /// For example `Ports`.
+    /// The heading, for example `Ports`.
     pub thing: &'static str,
-    /// What is needed of it.
+    /// The requirements under that heading.
     pub what: String,
 }
 

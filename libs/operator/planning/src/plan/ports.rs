@@ -29,11 +29,11 @@ impl RunbookFacts {
 
     /// What firewalls must allow.
     pub fn describe_ports(&self) -> String {
-        let first = match &self.choices.file {
+        let first_port = match &self.choices.file {
             Some(file) => file.controllers.first_port,
             None => FIRST_PORT,
         };
-        let port = |port: ControllerPort| first.saturating_add(port as u16);
+        let port = |port: ControllerPort| first_port.saturating_add(port as u16);
         let inter_broker = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
         let mut ports = vec![
             format!("{} for each other", port(ControllerPort::Peers)),

@@ -33,19 +33,20 @@ pub fn format_minutes(minutes: u64) -> String {
 impl Runbook {
     /// The runbook of a cluster.
     pub fn of(facts: &RunbookFacts) -> Self {
-        let restarts = facts.restarts();
+        let restarts = facts.list_restarts();
         let route = MigrationRoute { uses_migration_mode: facts.choices.migration_mode, ..MigrationRoute::default() };
-        let stages = StageName::list_on(&route).flat_map(|stage| match stage {
-            StageName::Controllers => facts.preparation(),
+        let stage_steps = StageName::list_on(&route).flat_map(|stage| match stage {
+            StageName::Controllers => facts.plan_preparation(),
             StageName::MigrationMode => vec![facts.plan_migration_mode()],
-            StageName::Takeover => vec![facts.takeover()],
+            StageName::Takeover => vec![facts.plan_takeover()],
             StageName::Brokers => vec![facts.plan_rolling_restart(&restarts)],
             // The last three stages take one command, and no maintenance window.
-            StageName::Finalize => vec![RunbookStep::ending()],
+            StageName::Finalize => vec![RunbookStep::last_stages()],
             StageName::HandOver | StageName::Finish => Vec::new(),
         });
-        let mut steps = facts.upgrades();
-        steps.extend(stages);
+
+        let mut steps = facts.plan_upgrades();
+        steps.extend(stage_steps);
         Self { needs: facts.list_prerequisites(), steps, restarts }
     }
 }
@@ -56,7 +57,8 @@ impl RunbookStep {
         Self { what: what.to_owned(), command, clients: "nothing", back: "nothing was changed".to_owned(), minutes: 0 }
     }
 
-    fn ending() -> Self {
+    /// The step that runs the stages `finalize`, `hand-over` and `finish`.
+    fn last_stages() -> Self {
         let what = "When you are sure: compare every znode with the log, leave ZooKeeper, start Kafka's own controllers, raise `metadata.version`, \
                     and remove zk2kraft";
         let clients = "new topics and leader elections wait until Kafka's controllers run";
@@ -70,39 +72,43 @@ impl RunbookFacts {
             Some(file) => file.controllers.hosts.join(", "),
             None => "three".to_owned(),
         };
-        // In GiB. Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine times as much as ours.
+        // 4 GiB for every 250,000 partitions. Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine
+        // times as much as ours.
         let memory = 4 * self.partitions.div_ceil(250_000).max(1);
         let machines = format!(
             "{hosts}, each with 2 cores, {memory} GiB of memory and 20 GiB of disk. Apache Kafka's own controllers run there afterwards. These and \
              the brokers' machines need the new release, and Java 17 for Kafka 4"
         );
+
         let mut accounts = vec!["`ssh` and `sudo` on all machines for the operator"];
         if self.listeners.values().any(|protocol| protocol.tls) {
             accounts
                 .push("a certificate for each controller, which brokers and clients trust: `init` writes the requests");
         }
+
         let needs = [("Machines", machines), ("Ports", self.describe_ports()), ("Accounts", accounts.join("; "))];
         needs.map(|(thing, what)| RunbookPrerequisite { thing, what }).into()
     }
 
     /// How long it takes to restart all brokers, one after the other.
-    fn minutes_for_each_broker(&self) -> u64 {
+    fn estimate_roll_minutes(&self) -> u64 {
         self.choices.restart_minutes * self.racks.len() as u64
     }
 
     /// The rolling restarts on ZooKeeper that the operator does first, because the cluster can't be taken over as it is.
-    fn upgrades(&self) -> Vec<RunbookStep> {
-        let roll = |what: &str, back: &str| RunbookStep {
+    fn plan_upgrades(&self) -> Vec<RunbookStep> {
+        let plan_roll = |what: &str, back: &str| RunbookStep {
             clients: RESTART_CLIENT_IMPACT,
             back: back.to_owned(),
             ..RunbookStep::new(
                 &format!(
                     "Weeks before, in {}: restart each broker {what}. After each, wait until this finds nothing under-replicated",
-                    format_minutes(self.minutes_for_each_broker())
+                    format_minutes(self.estimate_roll_minutes())
                 ),
                 shell_command!("zk2kraft check"),
             )
         };
+
         let is_too_old = self.old_release.is_some_and(|release| release < BrokerRelease::OLDEST_SUPPORTED);
         let mut steps = Vec::new();
         if is_too_old {
@@ -112,15 +118,15 @@ impl RunbookFacts {
             };
             let what =
                 format!("with Kafka 3.9, on ZooKeeper, and with `inter.broker.protocol.version` set to {present}");
-            steps.push(roll(&what, "restart each broker with its old release"));
+            steps.push(plan_roll(&what, "restart each broker with its old release"));
         }
         if is_too_old || self.protocol.is_some_and(|protocol| protocol < ProtocolVersion::OLDEST_SUPPORTED) {
             let what =
                 "with `inter.broker.protocol.version` set to that of its release, so that its replicas get topic ids";
-            steps.push(roll(what, "there is none to the older protocol"));
+            steps.push(plan_roll(what, "there is none to the older protocol"));
         }
         if self.old_release == Some(BrokerRelease::Before2_1) {
-            steps.push(roll("without `log.message.format.version`, if its file has that", "there is none"));
+            steps.push(plan_roll("without `log.message.format.version`, if its file has that", "there is none"));
         }
         steps
     }
@@ -129,7 +135,7 @@ impl RunbookFacts {
         self.old_release.is_some_and(BrokerRelease::is_migratable_with_agent)
     }
 
-    fn preparation(&self) -> Vec<RunbookStep> {
+    fn plan_preparation(&self) -> Vec<RunbookStep> {
         let broker = self.addresses.values().find_map(|address| Some(address.rsplit_once(':')?.0)).unwrap_or("BROKER");
         let mut init = shell_command!(
             "zk2kraft init --broker {} --controllers ONE,TWO,THREE --kafka /opt/kafka_2.13-4.4.0",
@@ -168,12 +174,12 @@ impl RunbookFacts {
             clients: RESTART_CLIENT_IMPACT,
             back: "`zk2kraft rollback` restarts each broker without these settings, which takes as long again"
                 .to_owned(),
-            minutes: self.minutes_for_each_broker(),
+            minutes: self.estimate_roll_minutes(),
             ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until migration-mode"))
         }
     }
 
-    fn takeover(&self) -> RunbookStep {
+    fn plan_takeover(&self) -> RunbookStep {
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         let what = "The night: take over. The metadata is copied, and from then on every change goes to ZooKeeper and to the log";
         RunbookStep {
@@ -186,7 +192,7 @@ impl RunbookFacts {
 
     /// The restarts, in order. No broker has to be restarted last, because none of them is the controller after the
     /// takeover.
-    fn restarts(&self) -> Vec<RestartGroup> {
+    fn list_restarts(&self) -> Vec<RestartGroup> {
         let restart =
             |brokers: &[i32], remark: &str| RestartGroup { brokers: brokers.to_vec(), remark: remark.to_owned() };
         let mut restarts = vec![restart(&self.down_brokers, "down: start or replace it first, as its finding says")];
@@ -213,8 +219,8 @@ impl RunbookFacts {
         if self.choices.at_once > 1 {
             command += shell_command!(" --at-once {}", self.choices.at_once);
         }
-        let has_agent = self.needs_agent();
-        let agent = if has_agent { " and the agent of docs/guides/old-releases.md" } else { "" };
+
+        let agent = if self.needs_agent() { " and the agent of docs/guides/old-releases.md" } else { "" };
         RunbookStep {
             clients: NEW_RELEASE_CLIENT_IMPACT,
             back: format!("{RETURN_BROKERS}: {} after the last broker", format_minutes(minutes(all))),

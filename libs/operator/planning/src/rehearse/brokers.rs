@@ -11,8 +11,8 @@ use zk_session::{CreateMode, SessionState, ZkAcl, ZkConnector, ZkError, ZkOp, Zk
 use znodes::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
 use znodes::znode::path;
 
-/// The pause between two attempts to be elected.
-const PAUSE: Duration = Duration::from_millis(50);
+/// The pause after a failed attempt to be elected.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A broker in ZooKeeper mode that wants to be the controller, until this is dropped.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl ControllerCandidate {
             while *session.state().borrow() == SessionState::Connected {
                 if let Err(error) = elect(broker, &session).await {
                     tracing::debug!(%error, "the broker was not elected");
-                    sleep(PAUSE).await;
+                    sleep(RETRY_PAUSE).await;
                 }
             }
         });
@@ -42,22 +42,25 @@ impl ControllerCandidate {
     }
 }
 
-/// Waits until there is no controller, then registers as Kafka's brokers do: in one transaction with the next epoch.
+/// Takes one step of an election. If there is no controller, the broker registers as Kafka's brokers do: in one
+/// transaction with the next epoch. Otherwise it handles a request for a preferred leader election, or waits for a
+/// change.
 async fn elect(broker: NodeId, session: &Arc<dyn ZkSession>) -> Result<(), ZkError> {
-    let (present, change) = session.watch_exists(path::CONTROLLER).await?;
-    if let Some(controller) = present {
+    let (controller, controller_changed) = session.watch_exists(path::CONTROLLER).await?;
+    if let Some(controller) = controller {
         // A rollback creates this request, and waits for the broker that is the controller to delete it. So delete it
         // only if `/controller` is ephemeral: that of our own controller is persistent.
-        let (request, requested) = session.watch_exists(path::PREFERRED_ELECTION).await?;
+        let (request, request_changed) = session.watch_exists(path::PREFERRED_ELECTION).await?;
         if request.is_some() && controller.ephemeral_owner != 0 {
             return session.multi(vec![ZkOp::delete(path::PREFERRED_ELECTION, None)]).await.map(drop);
         }
         tokio::select! {
-            _ = change => {}
-            _ = requested => {}
+            _ = controller_changed => {}
+            _ = request_changed => {}
         }
         return Ok(());
     }
+
     let epoch_znode = session.get_data(path::CONTROLLER_EPOCH).await?;
     let ZkControllerEpoch(epoch) = decode_epoch(&epoch_znode.data).unwrap_or_default();
     let data = ControllerZnode { id: broker, timestamp: None, kraft_epoch: None, passes_for_broker: false }.encode();

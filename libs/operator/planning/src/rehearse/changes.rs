@@ -18,6 +18,9 @@ const BROKER_KEYS: [&str; 3] = ["log.cleaner.threads", "num.io.threads", "num.ne
 /// The replication factor of the new topic, if there are enough brokers.
 const REPLICAS_MAX: usize = 3;
 
+/// The fewest iterations that Kafka accepts for a SCRAM credential.
+const SCRAM_ITERATIONS: u32 = 4096;
+
 /// The changes of a rehearsal, with names that the cluster does not use.
 #[derive(Debug, Clone)]
 pub(super) struct RehearsalChanges {
@@ -76,7 +79,12 @@ impl RehearsalChanges {
                 user: NAME.to_owned(),
                 mechanism: CredentialMechanism::Sha256,
                 // It protects nothing, because the user exists only in the rehearsal.
-                password: SaltedPassword::derive(CredentialMechanism::Sha256, NAME, NAME.as_bytes().to_vec(), 4096),
+                password: SaltedPassword::derive(
+                    CredentialMechanism::Sha256,
+                    NAME,
+                    NAME.as_bytes().to_vec(),
+                    SCRAM_ITERATIONS,
+                ),
             },
         ];
         if let Some((id, key)) = self.setting {
@@ -119,7 +127,7 @@ impl RehearsalChanges {
         ]
     }
 
-    /// The changes that undo all of it.
+    /// The changes that undo those of [`Self::list_creations`].
     pub(super) fn list_undo_changes(&self) -> Vec<MetadataChange> {
         let mut changes = vec![
             MetadataChange::DeleteQuotas { owner: Self::quota_owner(), keys: ["consumer_byte_rate".to_owned()].into() },

@@ -9,12 +9,12 @@ use crate::digest::FamilyDigest;
 pub(super) const REPORT_BUG: &str =
     "this is a bug: report it, with a file written by `zk2kraft tool backup --without-secrets`";
 
-/// A finished act of the rehearsal.
+/// The result of one act, that is, one step of the rehearsal.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ActReport {
-    /// The act's name.
+    /// The act's name, such as `copy` or `rollback`.
     pub act: &'static str,
-    /// The result, in words.
+    /// A description of what happened, such as "120 records in one transaction".
     pub told: String,
     /// How long it took, including the comparison after it.
     pub seconds: f64,
@@ -25,15 +25,15 @@ pub struct ActReport {
 }
 
 impl ActReport {
-    /// The act as a line for people.
+    /// Formats the act as a line for the terminal.
     pub fn line(&self) -> String {
-        let Self { act, told, seconds, compared, divergent } = self;
+        let Self { act, told: description, seconds, compared, divergent } = self;
         let comparison = match (compared, divergent) {
             (0, _) => String::new(),
             (_, 0) => format!("; {compared} znodes compared, none differs"),
             _ => format!("; {divergent} OF {compared} ZNODES DIFFER"),
         };
-        format!("  {act:<16} {seconds:>5.1} s  {told}{comparison}")
+        format!("  {act:<16} {seconds:>5.1} s  {description}{comparison}")
     }
 }
 
@@ -56,7 +56,8 @@ pub struct RehearsalReport {
     pub acts: Vec<ActReport>,
     /// The first copy: records by kind, warnings, what was left out.
     pub copy: CopyReport,
-    /// The metadata in ZooKeeper at first, and in the log of the second migration.
+    /// A count and a digest for each family of metadata (topics, configs, quotas and so on). They compare the first
+    /// copy with that of the second migration, and so show whether the rollback has lost anything.
     pub families: Vec<FamilyDigest>,
     /// The changes made during dual-write, a sentence each.
     pub changes: Vec<String>,
@@ -64,7 +65,7 @@ pub struct RehearsalReport {
     pub divergent: u64,
     /// The first hundred differences.
     pub differences: Vec<DifferenceReport>,
-    /// The most memory that this process has ever had, in bytes; null where the system doesn't say.
+    /// The peak resident memory of this process, in bytes; null if the operating system does not report it.
     pub peak_resident_bytes: Option<u64>,
 }
 
@@ -77,6 +78,7 @@ impl RehearsalReport {
         if self.divergent == 0 {
             return Ok(());
         }
+
         let mut failure =
             Failure::divergent(format!("{} znodes differ from what they should be in the rehearsal", self.divergent));
         for DifferenceReport { path, expected, found } in &self.differences {

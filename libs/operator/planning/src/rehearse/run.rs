@@ -13,7 +13,7 @@ use controller::{
     inspect_cluster, peak_resident_bytes, zk_store,
 };
 use data_directory::data_dir::DataDir;
-use diagnostics::Failure;
+use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;
@@ -55,7 +55,8 @@ pub struct RehearsalContext<'a> {
     pub on_act: &'a dyn Fn(&ActReport),
 }
 
-/// Copies the ZooKeeper of a check into memory, and rehearses in a temporary folder. `on_act` is called with each finished act.
+/// Copies the ZooKeeper that was checked into memory, and rehearses in a temporary folder. `on_act` is called with each
+/// finished act.
 ///
 /// # Errors
 /// As [`rehearse`], or ZooKeeper can't be read.
@@ -73,7 +74,7 @@ pub async fn rehearse_checked(checked: &CheckResults, on_act: &dyn Fn(&ActReport
     rehearse(&copy, context).await
 }
 
-/// Does everything with the copy that a migration does with a cluster. Dropping the future cancels it.
+/// Rehearses a whole migration on a copy of `backup` in memory. Dropping the future cancels the rehearsal.
 ///
 /// # Errors
 /// The cluster could not be migrated as it is, with every reason. A difference is not an error.
@@ -94,8 +95,15 @@ pub async fn rehearse(backup: &ZkBackup, context: RehearsalContext<'_>) -> Resul
         znodes: backup.znodes.len() as u64,
         ..RehearsalReport::default()
     };
-    let mut run =
-        RehearsalRun { context, zookeeper, connector, cluster_summary: summary, alive, report, begun: Instant::now() };
+    let mut run = RehearsalRun {
+        context,
+        zookeeper,
+        connector,
+        cluster_summary: summary,
+        alive,
+        report,
+        act_began: Instant::now(),
+    };
     let result = run.run_all().await;
     drop(candidate);
     result?;
@@ -110,8 +118,7 @@ struct RehearsalRun<'a> {
     cluster_summary: ClusterSummary,
     alive: BTreeSet<NodeId>,
     report: RehearsalReport,
-    /// When the current act began.
-    begun: Instant,
+    act_began: Instant,
 }
 
 impl RehearsalRun<'_> {
@@ -126,7 +133,7 @@ impl RehearsalRun<'_> {
         })
     }
 
-    /// Returns the cluster's metadata as it was first copied.
+    /// Runs the acts from the first copy to the rollback. Returns the cluster's metadata as it was first copied.
     async fn migrate_and_roll_back(&mut self) -> Result<MetadataImage, Failure> {
         let controller = self.start("first").await?;
         let status = controller.read_status().await;
@@ -196,18 +203,18 @@ impl RehearsalRun<'_> {
         self.report.families = FamilyDigest::of(before, &controller.image());
         self.compare_and_end_act("second migration", format!("{records} records"), &controller).await?;
 
-        controller
-            .finalize(&[diagnostics::Acceptance::new(diagnostics::Code::BrokerLeftBehind, '*')].into_iter().collect())
-            .await?;
-        let writes = self.zookeeper.multi_count();
+        let leave_all_behind = Acceptance::new(Code::BrokerLeftBehind, '*');
+        controller.finalize(&[leave_all_behind].into_iter().collect()).await?;
+        let writes_before = self.zookeeper.multi_count();
         let made = self
             .apply_changes(&controller, RehearsalChanges::new(&controller.image(), &self.alive).list_creations())
             .await?;
         controller.stop().await?;
-        let late = self.zookeeper.multi_count() - writes;
-        if late > 0 {
+
+        let late_writes = self.zookeeper.multi_count() - writes_before;
+        if late_writes > 0 {
             return Err(Failure::damaged(format!(
-                "ZooKeeper was written {late} times after the migration was finalized"
+                "ZooKeeper was written {late_writes} times after the migration was finalized"
             ))
             .next(REPORT_BUG));
         }
@@ -224,18 +231,20 @@ impl RehearsalRun<'_> {
     /// Starts a controller in the directory of this name, and returns once it dual-writes.
     async fn start(&self, directory: &str) -> Result<Controller, Failure> {
         let RehearsalContext { settings, metadata_version, folder, .. } = &self.context;
-        let highest = self.alive.last().map_or(0, |id| id.0);
-        let node_id = NodeId(NODE_ID.max(highest.saturating_add(1)));
+        let highest_broker_id = self.alive.last().map_or(0, |id| id.0);
+        let node_id = NodeId(NODE_ID.max(highest_broker_id.saturating_add(1)));
         let data_dir = folder.join(directory);
         let cluster_id = self.cluster_summary.cluster_id.clone();
         let data_dir = DataDir::prepare_async(data_dir, node_id, cluster_id, *metadata_version).await?;
+
         // The brokers' configuration may not enable the migration yet.
         let settings = ZkSettings { migration_enable: Some(true), ..settings.clone() };
         let mut options = ControllerOptions::new(Arc::clone(&self.connector), settings);
         options.metadata_version = *metadata_version;
         options.unserved_brokers = true;
+
         let controller = Controller::start(options, data_dir).await?;
-        match wait_until_in_step(&controller).await {
+        match wait_until_caught_up(&controller).await {
             Ok(()) => Ok(controller),
             Err(failure) => {
                 if let Err(error) = controller.stop().await {
@@ -246,8 +255,7 @@ impl RehearsalRun<'_> {
         }
     }
 
-    /// Makes the changes, and returns once ZooKeeper has them too. After the finalization it does not wait for
-    /// ZooKeeper.
+    /// Makes the changes, and returns their number. Before the finalization it also waits until ZooKeeper has them.
     async fn apply_changes(&mut self, controller: &Controller, changes: Vec<MetadataChange>) -> Result<usize, Failure> {
         let count = changes.len();
         for change in changes {
@@ -255,7 +263,7 @@ impl RehearsalRun<'_> {
             self.report.changes.extend(made.summary);
         }
         if !controller.read_status().await.finalized {
-            wait_until_in_step(controller).await?;
+            wait_until_caught_up(controller).await?;
         }
         Ok(count)
     }
@@ -286,8 +294,9 @@ impl RehearsalRun<'_> {
 
     /// Ends an act, with the result of the comparison after it.
     fn end_act(&mut self, act: &'static str, description: String, verified: impl Into<Option<VerifyReport>>) {
-        let seconds = self.begun.elapsed().as_secs_f64();
-        self.begun = Instant::now();
+        let seconds = self.act_began.elapsed().as_secs_f64();
+        self.act_began = Instant::now();
+
         let mut compared = 0;
         let mut divergent = 0;
         if let Some(verified) = verified.into() {
@@ -297,14 +306,15 @@ impl RehearsalRun<'_> {
             self.report.differences.extend(verified.differences.into_iter().take(room));
         }
         self.report.divergent += divergent;
+
         let act = ActReport { act, told: description, seconds, compared, divergent };
         (self.context.on_act)(&act);
         self.report.acts.push(act);
     }
 }
 
-/// Returns once the controller dual-writes and ZooKeeper lacks nothing.
-async fn wait_until_in_step(controller: &Controller) -> Result<(), Failure> {
+/// Returns once the controller dual-writes and ZooKeeper has caught up with the log.
+async fn wait_until_caught_up(controller: &Controller) -> Result<(), Failure> {
     let mut status = controller.watch();
     loop {
         let reason = {

@@ -24,8 +24,9 @@ const QUORUM_STATE: &str = "__cluster_metadata-0/quorum-state";
 /// What was done in a migration.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct MigrationAccount {
-    /// How far it is.
-    pub stage: MigrationProgress,
+    /// How far the migration has got.
+    #[serde(rename = "stage")]
+    pub progress: MigrationProgress,
     /// The migration state in the log, as Kafka spells it.
     pub migration_state: String,
     /// The events, in order.
@@ -47,11 +48,12 @@ pub struct MigrationAccount {
     pub min_in_sync: Option<String>,
     /// The end offset of the log (exclusive).
     pub log_end_offset: i64,
-    /// The metadata as it was copied, and as it is now; empty if the log does not go back to the copy.
+    /// A count and a digest for each family of metadata, as it was copied and as it is now; empty if the log does not
+    /// go back to the copy.
     pub families: Vec<FamilyDigest>,
 }
 
-/// How far a migration is.
+/// How far a migration has got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MigrationProgress {
@@ -85,13 +87,13 @@ impl MigrationAccount {
     /// # Errors
     /// It can't be read, or it is Kafka's and has no record of a migration.
     pub(super) fn read(data_dir: &Path) -> Result<(Self, MetadataImage), Failure> {
-        // Whether the directory is Kafka's, and has no trace of our controller. That happens on a machine that has
-        // joined Kafka's quorum without a log, and once `before-hand-over` has been deleted.
-        let is_kafkas =
+        // Kafka's directory has no trace of our controller if its machine has joined Kafka's quorum without a log, or
+        // once `before-hand-over` has been deleted.
+        let has_only_kafka_files =
             !data_dir.join(RAFT_DIR).exists() && !is_handed_over(data_dir) && data_dir.join(QUORUM_STATE).exists();
         let current = LogOnDisk::read(data_dir, None)?;
         let state = current.image.zk_migration_state();
-        if is_kafkas && state == ZkMigrationState::None {
+        if has_only_kafka_files && state == ZkMigrationState::None {
             return Err(Failure::failed(format!("{} has no record of a migration", data_dir.display()))
                 .why("its controllers never had one, or it is over: Kafka 4 leaves it out of its snapshots")
                 .with_code(MessageCode::MigrationUnrecorded)
@@ -102,7 +104,8 @@ impl MigrationAccount {
         let timeline = TimelineBuilder::read(data_dir)?;
         let copied_at = timeline.copy_end_offset();
         let copied = copied_at.and_then(|at| LogOnDisk::read(data_dir, Some(at)).ok()).map(|log| log.image);
-        let families = |copied: MetadataImage| FamilyDigest::of(&copied, &current.image);
+        let compare_with_current = |copied: MetadataImage| FamilyDigest::of(&copied, &current.image);
+
         let levels =
             current.image.features().finalized().iter().map(|(name, level)| (name.to_string(), level.to_string()));
         let mut features = BTreeMap::from_iter(levels);
@@ -112,6 +115,7 @@ impl MigrationAccount {
         if let Some(level) = timeline.kraft_version {
             features.insert("kraft.version".to_owned(), level.to_string());
         }
+
         let cluster_default =
             current.image.config(&ConfigResource::broker(None)).and_then(|configs| configs.get("min.insync.replicas"));
         let min_in_sync =
@@ -127,30 +131,31 @@ impl MigrationAccount {
         }
 
         let roll = report_roll(&current.image, [], &RollQuestion::default());
-        let list = |is_meant: fn(RollPlace) -> bool| roll.list(is_meant).iter().map(|id| id.0).collect();
-        let in_kraft_mode = list(|place| place == RollPlace::InKraftMode);
-        let fenced = list(|place| place == RollPlace::FencedInKraftMode);
-        let remaining = list(RollPlace::is_remaining);
+        let list_brokers = |predicate: fn(RollPlace) -> bool| roll.list(predicate).iter().map(|id| id.0).collect();
+        let in_kraft_mode = list_brokers(|place| place == RollPlace::InKraftMode);
+        let fenced = list_brokers(|place| place == RollPlace::FencedInKraftMode);
+        let remaining = list_brokers(RollPlace::is_remaining);
+
         let account = Self {
-            stage: MigrationProgress::of(state, seal.as_ref()),
-            // A log that `export` has made has the same state, and no copy.
-            is_compared: state == ZkMigrationState::PostMigration && copied_at.is_some() && !is_kafkas,
+            progress: MigrationProgress::of(state, seal.as_ref()),
+            // A log that `export` has made is in `PostMigration` too, but has no copy, and was never compared.
+            is_compared: state == ZkMigrationState::PostMigration && copied_at.is_some() && !has_only_kafka_files,
             migration_state: state.to_string(),
             events,
             in_kraft_mode,
             fenced,
             remaining,
-            is_kafkas: is_kafkas || is_handed_over(data_dir),
+            is_kafkas: has_only_kafka_files || is_handed_over(data_dir),
             features,
             min_in_sync,
             log_end_offset: current.end.end_offset.0,
-            families: copied.map(families).unwrap_or_default(),
+            families: copied.map(compare_with_current).unwrap_or_default(),
         };
         Ok((account, current.image))
     }
 
-    /// The time of the last event that `is_meant` accepts, in milliseconds since 1970, if the log still has one.
-    pub fn find_last_event_ms(&self, is_meant: impl Fn(TimelineEventKind) -> bool) -> Option<i64> {
-        self.events.iter().rfind(|event| is_meant(event.what)).map(|event| event.at_ms)
+    /// The time of the last event that satisfies `predicate`, in milliseconds since 1970, if the log still has one.
+    pub fn find_last_event_ms(&self, predicate: impl Fn(TimelineEventKind) -> bool) -> Option<i64> {
+        self.events.iter().rfind(|event| predicate(event.what)).map(|event| event.at_ms)
     }
 }

@@ -5,7 +5,7 @@ use control_protocol::AuditEntry;
 use control_protocol::verdict::{RollCall, RollCallRow};
 use maud::{Markup, html};
 
-use super::page::{SECONDS, format_utc, render_inline_code, table};
+use super::page::{TIME_WITH_SECONDS, format_utc, render_inline_code, table};
 
 pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
     let mut software = Vec::new();
@@ -33,8 +33,8 @@ pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
     }
 }
 
-/// Renders the roll calls among the entries of an audit log. If the migration `is_finalized` and there is none, it says
-/// why.
+/// Renders the roll calls among the entries of an audit log. If a finalized migration has none, it explains why they
+/// are missing.
 pub(super) fn render_roll_calls(entries: &[AuditEntry], is_finalized: bool) -> Markup {
     let taken = Vec::from_iter(entries.iter().filter_map(|entry| Some((entry, entry.roll_call.as_ref()?))));
     html! {
@@ -44,7 +44,7 @@ pub(super) fn render_roll_calls(entries: &[AuditEntry], is_finalized: bool) -> M
         }
         @for (entry, roll_call) in taken {
             h2 { "The " (entry.command) }
-            p { "Taken at " (format_utc(entry.at_ms, SECONDS)) " by " (entry.operator) ": " (roll_call.evidence.join("; ")) "." }
+            p { "Taken at " (format_utc(entry.at_ms, TIME_WITH_SECONDS)) " by " (entry.operator) ": " (roll_call.evidence.join("; ")) "." }
             (table(&["Answer", "Clients"], &list_rows(roll_call)))
         }
     }

@@ -52,8 +52,8 @@ impl MigrationReport {
         }
     }
 
-    /// What was done so far, as the directory of a controller shows it, running or not. `audit_logs` are those of the
-    /// other controllers. It blocks while it reads the files.
+    /// Reports what was done so far, from a controller's data directory. That controller may be running. `audit_logs`
+    /// are those of the other controllers. This function blocks while it reads the files.
     ///
     /// # Errors
     /// A file can't be read, or the directory has no record of a migration.
@@ -65,7 +65,7 @@ impl MigrationReport {
         };
         let (account, image) = MigrationAccount::read(data_dir)?;
         let mut report = Self::begin(properties.cluster_id);
-        match account.stage {
+        match account.progress {
             MigrationProgress::Prepared => {
                 return Err(Failure::blocked("there is nothing to report yet")
                     .why(format!("no metadata was copied into {}", data_dir.display()))
@@ -105,16 +105,16 @@ mod on_files {
         let kept = backup::read(&zookeeper).await.unwrap();
         let folder = tempfile::tempdir().unwrap();
         let metadata_version = MetadataVersion::LATEST_PRODUCTION;
-        let stage =
+        let context =
             RehearsalContext { settings: zookeeper.settings, metadata_version, folder: folder.path(), on_act: &|_| {} };
-        let rehearsal = rehearse(&kept, stage).await.unwrap();
+        let rehearsal = rehearse(&kept, context).await.unwrap();
 
         let read =
             |name| MigrationReport::of_directory(&folder.path().join(name), &[], AcceptedFindings::default()).unwrap();
         let MigrationReport { migration, cluster_id, .. } = read("second");
         let told = migration.unwrap();
         assert_eq!(
-            (told.stage, told.is_compared, cluster_id),
+            (told.progress, told.is_compared, cluster_id),
             (MigrationProgress::Finished, true, rehearsal.cluster_id)
         );
         assert_eq!(told.migration_state, "POST_MIGRATION");
@@ -126,7 +126,7 @@ mod on_files {
         assert!(events.iter().any(|what| what.ends_with("dual-write began")), "{events:#?}");
         let back = read("first").migration.unwrap();
         assert_eq!(
-            (back.stage, back.events.last().map(|event| event.what)),
+            (back.progress, back.events.last().map(|event| event.what)),
             (MigrationProgress::RolledBack, Some(TimelineEventKind::RolledBack))
         );
         // What was made after the finalization shows, and what was not touched does not.

@@ -52,7 +52,7 @@ pub struct MigrationReport {
     pub plan: Option<Runbook>,
     /// What operators have asked for, in order.
     pub audit: Vec<AuditEntry>,
-    /// The files from which that was read.
+    /// The files from which `audit` was read.
     pub audit_logs: Vec<String>,
     /// The result of the rehearsal; `None` if there was none.
     pub rehearsal: Option<RehearsalReport>,

@@ -6,13 +6,13 @@ use control_protocol::AuditEntry;
 use maud::{Markup, html};
 
 use super::MigrationReport;
-use super::page::{SECONDS, format_utc, table};
+use super::page::{TIME_WITH_SECONDS, format_utc, table};
 
 pub(super) fn render_audit_log(report: &MigrationReport) -> Markup {
     html! {
         h2 { "By whom" }
         @if report.audit_logs.is_empty() { p { "No audit log was found." } } @else {
-            (table(&["When", "Who", "What", "Result"], &rows(&report.audit)))
+            (table(&["When", "Who", "What", "Result"], &list_rows(&report.audit)))
             p.soft { "The names are those that the operators' machines gave." }
         }
         p.soft { "Each controller records the requests that it received; " code { "--audit-log" } " adds the logs of other machines." }
@@ -21,21 +21,22 @@ pub(super) fn render_audit_log(report: &MigrationReport) -> Markup {
 
 /// The rows of the table. Consecutive entries with the same operator, command and result share a row, such as the
 /// restarts of forty brokers.
-fn rows(entries: &[AuditEntry]) -> Vec<[String; 4]> {
-    let alike = entries.chunk_by(|a, b| (&a.operator, &a.command, &a.result) == (&b.operator, &b.command, &b.result));
-    let row = |alike: &[AuditEntry]| {
-        let AuditEntry { at_ms, operator, command, result, .. } = alike.first()?;
-        let brokers: BTreeSet<i32> = alike.iter().flat_map(|entry| entry.brokers.iter().copied()).collect();
-        let brokers: Vec<_> = brokers.iter().map(ToString::to_string).collect();
-        let more = match (brokers.len(), alike.len()) {
-            (0, 1) => String::new(),
-            (0, times) => format!(", {times} times"),
-            (count, _) => format!(" of broker{} {}", if count == 1 { "" } else { "s" }, brokers.join(", ")),
-        };
-        let result = result.as_deref().unwrap_or("unknown: this controller has not seen the end");
-        Some([format_utc(*at_ms, SECONDS), operator.clone(), format!("`{command}`{more}"), result.to_owned()])
+fn list_rows(entries: &[AuditEntry]) -> Vec<[String; 4]> {
+    let groups = entries.chunk_by(|a, b| (&a.operator, &a.command, &a.result) == (&b.operator, &b.command, &b.result));
+    groups.filter_map(merge_into_row).collect()
+}
+
+fn merge_into_row(entries: &[AuditEntry]) -> Option<[String; 4]> {
+    let AuditEntry { at_ms, operator, command, result, .. } = entries.first()?;
+    let brokers: BTreeSet<i32> = entries.iter().flat_map(|entry| entry.brokers.iter().copied()).collect();
+    let brokers: Vec<_> = brokers.iter().map(ToString::to_string).collect();
+    let suffix = match (brokers.len(), entries.len()) {
+        (0, 1) => String::new(),
+        (0, times) => format!(", {times} times"),
+        (count, _) => format!(" of broker{} {}", if count == 1 { "" } else { "s" }, brokers.join(", ")),
     };
-    alike.filter_map(row).collect()
+    let result = result.as_deref().unwrap_or("unknown: this controller has not seen the end");
+    Some([format_utc(*at_ms, TIME_WITH_SECONDS), operator.clone(), format!("`{command}`{suffix}"), result.to_owned()])
 }
 
 #[cfg(test)]
@@ -52,7 +53,7 @@ mod tests {
             result: Some("permitted".to_owned()),
             roll_call: None,
         };
-        let rows = rows(&[("night", 10), ("night", 2), ("night", 2), ("day", 3)].map(restart));
+        let rows = list_rows(&[("night", 10), ("night", 2), ("night", 2), ("day", 3)].map(restart));
         let rows: Vec<_> = rows.iter().map(|[_, who, what, _]| format!("{who}: {what}")).collect();
         assert_eq!(rows, ["night: `restart` of brokers 2, 10", "day: `restart` of broker 3"]);
     }

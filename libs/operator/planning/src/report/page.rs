@@ -1,5 +1,5 @@
-//! Renders the report as a self-contained HTML page, which runs no script and fetches nothing. Marks have a shape and a
-//! word besides their colour. Each thing is said once, and long lists are folded away.
+//! Renders the report as a self-contained HTML page, which runs no script and fetches nothing. A status is shown by a
+//! symbol and a word, never by colour alone. Long lists are collapsed.
 
 use checks::{Finding, FindingGroup, FindingSubject, group_findings, summarize_subjects};
 use chrono::DateTime;
@@ -9,8 +9,8 @@ use metadata_core::id::NodeId;
 
 use super::clients::{render_inventory, render_roll_calls};
 use super::operators::render_audit_log;
-use super::runbook::steps;
-use super::timeline::{TimelineEventKind, spans};
+use super::runbook::render_runbook;
+use super::timeline::{TimelineEventKind, merge_into_spans};
 use super::{MigrationAccount, MigrationProgress, MigrationReport};
 use crate::digest::FamilyDigest;
 use crate::plan::{RETURN_BROKERS, ROLLBACK};
@@ -18,17 +18,17 @@ use crate::rehearse::{ActReport, RehearsalReport};
 
 const STYLE: &str = include_str!("style.css");
 
-/// A longer list of things is folded away.
+/// A list with more entries than this is collapsed.
 const UNFOLDED_MAX: usize = 3;
 
-/// The page.
+/// Renders the report as an HTML page.
 pub fn page(report: &MigrationReport) -> String {
     let MigrationReport { made, version, name, cluster_id, zookeeper, findings, rehearsal, migration, .. } = report;
     // A `</script>` in the JSON would end its element.
     let json = serde_json::to_string(report).unwrap_or_default().replace('<', "\\u003c");
     let title = format!("From ZooKeeper to KRaft: {}", name.as_ref().unwrap_or(cluster_id));
-    // Before the copy everything is still ahead, whether the controllers run or not.
-    let begun = migration.as_ref().filter(|migration| migration.stage != MigrationProgress::Prepared);
+    // Until the metadata is copied the page shows the plan, even if the controllers are already running.
+    let begun = migration.as_ref().filter(|migration| migration.progress != MigrationProgress::Prepared);
     let body = html! {
         p.soft {
             "Cluster " code { (cluster_id) }
@@ -37,13 +37,13 @@ pub fn page(report: &MigrationReport) -> String {
         }
         (render_headline(report, begun))
         @if let Some(migration) = begun {
-            (account(migration))
+            (render_history(migration))
             (render_audit_log(report))
-            (render_roll_calls(&report.audit, migration.stage == MigrationProgress::Finished))
+            (render_roll_calls(&report.audit, migration.progress == MigrationProgress::Finished))
             (render_new_state(migration))
             (render_remaining_work(migration, findings))
             h2 { "The way back" }
-            p { (render_inline_code(&way_back(migration))) }
+            p { (render_inline_code(&describe_way_back(migration))) }
         } @else {
             h2 { "Findings" }
             (render_findings(findings))
@@ -51,7 +51,7 @@ pub fn page(report: &MigrationReport) -> String {
                 p { "Not judged yet, because there is no controllers' file: " (report.deferred.join(", ")) "." }
             }
             @if let Some(inventory) = &report.clients { (render_inventory(inventory)) }
-            @if let Some(runbook) = &report.plan { (steps(runbook)) }
+            @if let Some(runbook) = &report.plan { (render_runbook(runbook)) }
             @if !report.changes.is_empty() {
                 h2 { "What changes on the machines" }
                 div.wide { pre.lines { (report.changes.join("\n")) } }
@@ -64,7 +64,7 @@ pub fn page(report: &MigrationReport) -> String {
     wrap_in_document(&title, &body)
 }
 
-/// A whole page around its body.
+/// Wraps `body` in a complete HTML document.
 fn wrap_in_document(title: &str, body: &Markup) -> String {
     let markup = html! {
         (DOCTYPE)
@@ -91,31 +91,33 @@ fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -
     let blockers = count(Severity::Blocker);
     let warnings = count(Severity::Warning);
     let differs = report.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.divergent > 0);
-    let (stop, text) = match (begun, &report.rehearsal) {
-        (Some(migration), _) => (blockers > 0, progress(migration)),
+
+    let (is_blocked, text) = match (begun, &report.rehearsal) {
+        (Some(migration), _) => (blockers > 0, describe_progress(migration)),
         _ if blockers > 0 => (true, format!("✖ Not yet: {} must be fixed first.", counted(blockers, "blocker"))),
         (_, Some(_)) if differs => (true, "✖ Not yet: something differed in the rehearsal.".to_owned()),
         (_, Some(_)) => (false, "✔ This cluster can be migrated. The migration and the way back were rehearsed on a copy, and nothing was lost.".to_owned()),
         _ => (false, "✔ Nothing blocks the migration. It was not rehearsed.".to_owned()),
     };
-    let also = match (begun, blockers, warnings) {
+    let counts = match (begun, blockers, warnings) {
         (Some(_), 1.., _) => format!(" {} must be fixed before it can go on.", counted(blockers, "blocker")),
         (None, _, 1..) => format!(" Also below: {}.", counted(warnings, "warning")),
         _ => String::new(),
     };
-    html! { div.headline.stop[stop] { (text) (also) } }
+    html! { div.headline.stop[is_blocked] { (text) (counts) } }
 }
 
-/// How far a migration is, in a sentence.
-fn progress(migration: &MigrationAccount) -> String {
-    let time_of = |what: fn(TimelineEventKind) -> bool| match migration.find_last_event_ms(what) {
-        Some(at_ms) => format!(" {}", format_utc(at_ms, MINUTES)),
+/// Describes how far a migration has got.
+fn describe_progress(migration: &MigrationAccount) -> String {
+    let time_of = |predicate: fn(TimelineEventKind) -> bool| match migration.find_last_event_ms(predicate) {
+        Some(at_ms) => format!(" {}", format_utc(at_ms, TIME_WITH_MINUTES)),
         None => " an unknown time".to_owned(),
     };
     let brokers = |ids: &[i32]| {
         let brokers: Vec<FindingSubject> = ids.iter().map(|id| NodeId(*id).into()).collect();
         summarize_subjects(&brokers.iter().collect())
     };
+
     let done = match migration.in_kraft_mode.as_slice() {
         [] => "No broker runs in KRaft mode yet".to_owned(),
         done => format!("In KRaft mode: {}", brokers(done)),
@@ -126,14 +128,14 @@ fn progress(migration: &MigrationAccount) -> String {
         .filter(|(_, ids)| !ids.is_empty())
         .map(|(what, ids)| format!("; {what}: {}", brokers(ids)))
         .collect();
-    match migration.stage {
+
+    let are_features_raised = migration.find_last_event_ms(|what| what == TimelineEventKind::FeaturesRaised).is_some();
+    match migration.progress {
         MigrationProgress::Prepared => "Prepared: nothing was copied yet.".to_owned(),
         MigrationProgress::UnderWay => {
             format!("▶ Under way since{}. {done}{left}.", time_of(|what| matches!(what, TimelineEventKind::Copied(_))))
         }
-        MigrationProgress::Finished
-            if migration.find_last_event_ms(|what| what == TimelineEventKind::FeaturesRaised).is_some() =>
-        {
+        MigrationProgress::Finished if are_features_raised => {
             format!(
                 "✔ Finished at{}. The cluster runs nothing but Apache Kafka. {done}{left}.",
                 time_of(|what| what == TimelineEventKind::FeaturesRaised)
@@ -157,8 +159,8 @@ fn progress(migration: &MigrationAccount) -> String {
 }
 
 /// How to go back from where a migration is.
-fn way_back(migration: &MigrationAccount) -> String {
-    match migration.stage {
+fn describe_way_back(migration: &MigrationAccount) -> String {
+    match migration.progress {
         MigrationProgress::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
         MigrationProgress::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
         MigrationProgress::UnderWay => format!("To go back: {RETURN_BROKERS}."),
@@ -168,14 +170,14 @@ fn way_back(migration: &MigrationAccount) -> String {
     }
 }
 
-const MINUTES: &str = "%Y-%m-%d %H:%M UTC";
-pub(super) const SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
+const TIME_WITH_MINUTES: &str = "%Y-%m-%d %H:%M UTC";
+pub(super) const TIME_WITH_SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
 
 pub(super) fn format_utc(ms: i64, format: &str) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().format(format).to_string()
 }
 
-/// Text with the parts between backticks as code.
+/// Renders `text`, with the parts between backticks as code.
 pub(super) fn render_inline_code(text: &str) -> Markup {
     html! { @for (number, part) in text.split('`').enumerate() { @if number % 2 == 1 { code { (part) } } @else { (part) } } }
 }
@@ -202,7 +204,7 @@ const REMAINING_STEPS: [&str; 5] = [
 fn render_new_state(migration: &MigrationAccount) -> Markup {
     let features = Vec::from_iter(migration.features.iter().map(|(name, level)| [format!("`{name}`"), level.clone()]));
     html! {
-        @if migration.stage == MigrationProgress::Finished {
+        @if migration.progress == MigrationProgress::Finished {
             h2 { "The features now" }
             (table(&["Feature", "Level"], &features))
             h2 { "What no longer counts" }
@@ -219,17 +221,17 @@ fn render_new_state(migration: &MigrationAccount) -> Markup {
 }
 
 fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
-    let is_to_hand_over = migration.stage == MigrationProgress::Finished && !migration.is_kafkas;
+    let needs_hand_over = migration.progress == MigrationProgress::Finished && !migration.is_kafkas;
     html! {
-        @if matches!(migration.stage, MigrationProgress::UnderWay | MigrationProgress::Finished) {
+        @if matches!(migration.progress, MigrationProgress::UnderWay | MigrationProgress::Finished) {
             h2 { "What remains" }
-            @if is_to_hand_over {
+            @if needs_hand_over {
                 p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "zk2kraft migrate" } "." }
             }
-            @if migration.stage == MigrationProgress::Finished {
+            @if migration.progress == MigrationProgress::Finished {
                 ul { @for step in REMAINING_STEPS { li { (render_inline_code(step)) } } }
             }
-            @if migration.stage == MigrationProgress::UnderWay || !findings.is_empty() { (render_findings(findings)) }
+            @if migration.progress == MigrationProgress::UnderWay || !findings.is_empty() { (render_findings(findings)) }
         }
     }
 }
@@ -291,20 +293,20 @@ fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {
     }
 }
 
-fn account(migration: &MigrationAccount) -> Markup {
+fn render_history(migration: &MigrationAccount) -> Markup {
     html! {
         h2 { "What was done" }
         div.wide { table.events {
-            tbody { @for span in spans(&migration.events) { tr {
+            tbody { @for span in merge_into_spans(&migration.events) { tr {
                 td.mark {
-                    (format_utc(span.from_ms, SECONDS))
-                    @if span.to_ms != span.from_ms { br; "to " (format_utc(span.to_ms, SECONDS)) }
+                    (format_utc(span.from_ms, TIME_WITH_SECONDS))
+                    @if span.to_ms != span.from_ms { br; "to " (format_utc(span.to_ms, TIME_WITH_SECONDS)) }
                 }
                 td { (span.what) }
             } } }
         } }
         h2 { "What was compared" }
-        @match migration.stage {
+        @match migration.progress {
             MigrationProgress::Finished if migration.is_compared => p {
                 "Right before the migration was finalized, every znode was compared with the log, and none differed."
             },
@@ -313,16 +315,16 @@ fn account(migration: &MigrationAccount) -> Markup {
         }
         @if migration.families.is_empty() {
             p { "The log no longer goes back to the copy." }
-        } @else { (families(&migration.families)) }
+        } @else { (render_digests(&migration.families)) }
     }
 }
 
-/// What was copied, and what people have changed since.
-fn families(families: &[FamilyDigest]) -> Markup {
+/// Renders the table that shows which families of metadata have changed since the copy.
+fn render_digests(digests: &[FamilyDigest]) -> Markup {
     html! {
         div.wide { table {
             thead { tr { th { "" } th { "As it was copied" } th { "As it is now" } th { "" } } }
-            tbody { @for digest in families { tr {
+            tbody { @for digest in digests { tr {
                 td { (digest.family) }
                 td { (digest.count_before) " " code { (digest.digest_before) } }
                 td { (digest.count_after) " " code { (digest.digest_after) } }

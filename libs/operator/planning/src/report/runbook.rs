@@ -7,7 +7,7 @@ use metadata_core::id::NodeId;
 use super::page::{render_inline_code, table};
 use crate::plan::{ADMIN_CLIENTS, PAUSE_NOTE, RestartGroup, Runbook, RunbookStep, WORST_CASE, format_minutes};
 
-pub(super) fn steps(runbook: &Runbook) -> Markup {
+pub(super) fn render_runbook(runbook: &Runbook) -> Markup {
     let row = |step: &RunbookStep| {
         let time = if step.minutes > 0 { format!(": about {}", format_minutes(step.minutes)) } else { String::new() };
         [format!("{}{time}", step.what), format!("`{}`", step.command), step.clients.to_owned(), step.back.clone()]

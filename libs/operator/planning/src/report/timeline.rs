@@ -40,7 +40,7 @@ pub enum TimelineEventKind {
     Copied(u64),
     /// The migration is over.
     Finalized,
-    /// The features were raised for the first time after that.
+    /// The features were raised for the first time after the finalization.
     FeaturesRaised,
     /// A rollback was begun.
     RollbackBegun,
@@ -49,8 +49,8 @@ pub enum TimelineEventKind {
 }
 
 impl TimelineEventKind {
-    /// The broker, and in which mode it registered.
-    fn registered(self) -> Option<(NodeId, &'static str)> {
+    /// If the event is a broker's registration: the broker, and the words that describe the registration.
+    fn as_registration(self) -> Option<(NodeId, &'static str)> {
         match self {
             Self::InZooKeeperMode(id) => Some((id, "registered in ZooKeeper mode")),
             Self::InKraftMode(id) => Some((id, "registered in KRaft mode")),
@@ -65,7 +65,7 @@ impl fmt::Display for TimelineEventKind {
             Self::FirstElection => f.write_str("the first controller was elected"),
             Self::LaterElection(epoch) => write!(f, "another controller was elected, in epoch {epoch}"),
             Self::InZooKeeperMode(id) | Self::InKraftMode(id) => {
-                write!(f, "broker {id} {}", self.registered().map_or("", |(_, mode)| mode))
+                write!(f, "broker {id} {}", self.as_registration().map_or("", |(_, mode)| mode))
             }
             Self::Copied(records) => {
                 write!(f, "{records} records were copied from ZooKeeper, and dual-write began")
@@ -95,31 +95,31 @@ pub(super) struct EventSpan {
     pub what: String,
 }
 
-/// The events, with one line for consecutive broker registrations in the same mode.
-pub(super) fn spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
-    let mode = |event: &TimelineEvent| event.what.registered().map(|(_, mode)| mode);
-    let alike = events.chunk_by(|one, next| mode(one).is_some() && mode(one) == mode(next));
+/// Turns each event into a span, except that consecutive broker registrations in the same mode share one.
+pub(super) fn merge_into_spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
+    let mode = |event: &TimelineEvent| event.what.as_registration().map(|(_, mode)| mode);
+    let groups = events.chunk_by(|one, next| mode(one).is_some() && mode(one) == mode(next));
     let span = |events: &[TimelineEvent]| {
         let first = events.first()?;
         let last = events.last()?;
         let brokers: Vec<FindingSubject> =
-            events.iter().filter_map(|event| Some(event.what.registered()?.0.into())).collect();
+            events.iter().filter_map(|event| Some(event.what.as_registration()?.0.into())).collect();
         let what = match mode(first) {
             Some(mode) => format!("{} {mode}", summarize_subjects(&brokers.iter().collect())),
             None => first.what.to_string(),
         };
         Some(EventSpan { from_ms: first.at_ms, to_ms: last.at_ms, what })
     };
-    alike.filter_map(span).collect()
+    groups.filter_map(span).collect()
 }
 
 /// Collects the events of a log, from the oldest record that it still has.
 #[derive(Debug, Default)]
 pub(super) struct TimelineBuilder {
     events: Vec<TimelineEvent>,
-    epoch: Option<KRaftLeaderEpoch>,
-    leaders: u32,
-    /// Brokers, and whether each was in ZooKeeper mode.
+    latest_epoch: Option<KRaftLeaderEpoch>,
+    election_count: u32,
+    /// For each broker, whether it has last registered in ZooKeeper mode.
     brokers: BTreeMap<NodeId, bool>,
     /// How many records the open transaction has.
     open_transaction_records: Option<u64>,
@@ -176,13 +176,16 @@ impl TimelineBuilder {
     }
 
     fn note_epoch(&mut self, epoch: KRaftLeaderEpoch, at: TimestampMs, offset: Offset) {
-        if self.epoch.is_some_and(|known| known >= epoch) {
+        if self.latest_epoch.is_some_and(|known| known >= epoch) {
             return;
         }
-        self.epoch = Some(epoch);
-        self.leaders += 1;
-        let what =
-            if self.leaders == 1 { TimelineEventKind::FirstElection } else { TimelineEventKind::LaterElection(epoch) };
+        self.latest_epoch = Some(epoch);
+        self.election_count += 1;
+        let what = if self.election_count == 1 {
+            TimelineEventKind::FirstElection
+        } else {
+            TimelineEventKind::LaterElection(epoch)
+        };
         self.add_event(at, offset, what);
     }
 
@@ -195,6 +198,8 @@ impl TimelineBuilder {
             }
             return;
         }
+
+        // Count the records of the open transaction, in case it turns out to be the copy.
         match record {
             MetadataRecord::BeginTransaction(_) => {
                 self.open_transaction_records = Some(0);
@@ -213,6 +218,7 @@ impl TimelineBuilder {
             }
             _ => self.open_transaction_records = self.open_transaction_records.map(|copied| copied + 1),
         }
+
         match record {
             MetadataRecord::ZkMigrationState(state) => match ZkMigrationState::from_code(state.zk_migration_state) {
                 Some(ZkMigrationState::Migration) => self.is_copy = true,
@@ -305,7 +311,7 @@ mod tests {
             TimelineEventKind::Finalized,
         ];
         let events: Vec<_> = (0..).zip(all).map(|(at, what)| TimelineEvent { at_ms: at, offset: at, what }).collect();
-        let told: Vec<_> = spans(&events).into_iter().map(|it| (it.from_ms, it.to_ms, it.what)).collect();
+        let told: Vec<_> = merge_into_spans(&events).into_iter().map(|it| (it.from_ms, it.to_ms, it.what)).collect();
         let expected = [
             (0, 1, "broker 1, broker 2 registered in ZooKeeper mode"),
             (2, 2, "9 records were copied from ZooKeeper, and dual-write began"),

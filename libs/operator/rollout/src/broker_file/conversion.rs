@@ -8,7 +8,7 @@ use kafka_config::Properties;
 use metadata_core::message_code::MessageCode;
 
 use super::edits::split_entries;
-use super::migration_block::sum_up;
+use super::migration_block::compute_checksum;
 use crate::config_file::ConfigFile;
 use crate::port::BrokerState;
 
@@ -23,20 +23,26 @@ impl ConfigFile {
         let path = location.rsplit(':').next().unwrap_or(location);
         let header = format!(
             "# For KRaft mode, made from {path}, which the broker no longer reads.\n{CHECKSUM_LINE}{}\n\n",
-            self.sum_up_settings()
+            self.compute_settings_checksum()
         );
 
         let mut text = header.clone();
         let mut added = settings.clone();
         for (key, entry) in split_entries(&operators_file) {
-            match key.as_deref().map(|key| (key, settings.get(key))) {
-                None => text += &entry,
-                Some((key, value)) if Properties::parse(&entry).is_ok_and(|parsed| parsed.get(key) == value) => {
-                    added.remove(key);
-                    text += &entry;
-                }
-                Some((key, Some(_))) => text += &format!("# {key} is set further down.\n"),
-                Some((key, None)) => text += &format!("# {key} is no longer used.\n"),
+            let Some(key) = key.as_deref() else {
+                // Comments and empty lines are kept.
+                text += &entry;
+                continue;
+            };
+            let new_value = settings.get(key);
+            let is_unchanged = Properties::parse(&entry).is_ok_and(|parsed| parsed.get(key) == new_value);
+            if is_unchanged {
+                added.remove(key);
+                text += &entry;
+            } else if new_value.is_some() {
+                text += &format!("# {key} is set further down.\n");
+            } else {
+                text += &format!("# {key} is no longer used.\n");
             }
         }
 
@@ -50,8 +56,8 @@ impl ConfigFile {
     }
 
     /// The checksum of the parsed settings, so that comments, formatting and our migration block do not affect it.
-    fn sum_up_settings(&self) -> String {
-        sum_up(&self.without_migration_block("").and_then(|own| own.parse()).unwrap_or_default().text())
+    fn compute_settings_checksum(&self) -> String {
+        compute_checksum(&self.without_migration_block("").and_then(|file| file.parse()).unwrap_or_default().text())
     }
 }
 
@@ -87,7 +93,7 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
 /// shows that `unused` was edited.
 fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<String> {
     let checksum = in_use.0.lines().find_map(|line| line.strip_prefix(CHECKSUM_LINE))?;
-    if checksum == unused.sum_up_settings() {
+    if checksum == unused.compute_settings_checksum() {
         return None;
     }
 
@@ -108,8 +114,8 @@ fn list_edits_by_copies(
     written: &ConfigFile,
     current: &ConfigFile,
 ) -> String {
-    let before = parse_own_settings(before);
-    let edited = parse_own_settings(edited);
+    let before = parse_operators_settings(before);
+    let edited = parse_operators_settings(edited);
     let written = written.parse().unwrap_or_default();
     let current = current.parse().unwrap_or_default();
 
@@ -128,9 +134,9 @@ fn list_edits_by_copies(
 }
 
 /// Parses a file without our migration block. If the block was edited, it is kept, as part of the operator's settings.
-fn parse_own_settings(file: &ConfigFile) -> Properties {
-    let own = file.without_migration_block("").unwrap_or_else(|_| file.clone());
-    own.parse().unwrap_or_default()
+fn parse_operators_settings(file: &ConfigFile) -> Properties {
+    let operators_file = file.without_migration_block("").unwrap_or_else(|_| file.clone());
+    operators_file.parse().unwrap_or_default()
 }
 
 #[cfg(test)]

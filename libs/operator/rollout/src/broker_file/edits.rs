@@ -41,7 +41,7 @@ pub(crate) struct ReturnedFile {
 /// Blocked: an edit can't be carried back, or the old file is not known.
 pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, Failure> {
     let BrokerState { location, file, unused_file, kraft_file, copies, .. } = state;
-    let (own, old_file) = match unused_file {
+    let (old_location, old_file) = match unused_file {
         Some(UnusedFile { location, file }) => (location, file),
         None => (location, file),
     };
@@ -50,8 +50,9 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
     let names_zookeeper = |file: &ConfigFile| file.has_setting("zookeeper.connect", |_| true);
     // A file that never had `zookeeper.connect` is fine, because the broker's command line may set it instead.
     let must_name_zookeeper = old_file.0.is_empty() || state.zookeeper_file.as_ref().is_some_and(names_zookeeper);
-    if old_file.is_for_kraft_mode() || must_name_zookeeper && !names_zookeeper(old_file) {
-        let mut failure = Failure::blocked(format!("{own} is missing, or is not for ZooKeeper mode"));
+    let lacks_zookeeper = must_name_zookeeper && !names_zookeeper(old_file);
+    if old_file.is_for_kraft_mode() || lacks_zookeeper {
+        let mut failure = Failure::blocked(format!("{old_location} is missing, or is not for ZooKeeper mode"));
         if state.zookeeper_file.is_some() {
             failure = failure.why(format!("{copies}/old.properties is a copy from before the broker's restart"));
         }
@@ -68,9 +69,12 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
             return Err(Failure::blocked(format!(
                 "{location} or our copy of it is damaged, so your edits can't be found"
             ))
-            .next(format!("make any such edits in {own}, and delete {location}; then run the same command again")));
+            .next(format!(
+                "make any such edits in {old_location}, and delete {location}; then run the same command again"
+            )));
         }
     };
+
     let old = old_file.parse()?;
     let written = written_file.parse()?;
     let edited: BTreeSet<_> = written
@@ -96,7 +100,7 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
             refused.join(", ")
         ))
         .why("these settings differ between the two modes, or were edited in both files")
-        .next(format!("make each edit in {own}, as ZooKeeper mode needs it; then put back the line that {copies}/server.properties has, and run the same command again")));
+        .next(format!("make each edit in {old_location}, as ZooKeeper mode needs it; then put back the line that {copies}/server.properties has, and run the same command again")));
     }
     Ok(ReturnedFile { file: returned, carried: carried.into_iter().map(str::to_owned).collect() })
 }
@@ -125,9 +129,16 @@ fn apply_edits(old: &ConfigFile, written: &ConfigFile, current: &ConfigFile, key
         |text: &str| !text.is_empty() && !written.0.lines().chain(old.0.lines()).any(|line| line.trim() == text);
     let kept =
         ConfigFile(split_entries(old).into_iter().filter(|(key, _)| !is_edited(key)).map(|(_, entry)| entry).collect());
-    let added =
-        split_entries(current).into_iter().filter(|(key, text)| is_edited(key) || key.is_none() && is_new(text.trim()));
-    match added.map(|(_, text)| text).collect::<String>().trim_end_matches('\n') {
+
+    let mut added = String::new();
+    for (key, text) in split_entries(current) {
+        let is_new_comment = key.is_none() && is_new(text.trim());
+        if is_edited(&key) || is_new_comment {
+            added += &text;
+        }
+    }
+
+    match added.trim_end_matches('\n') {
         "" => kept,
         lines => kept.with_lines(&format!("{lines}\n")),
     }

@@ -20,10 +20,12 @@ pub fn select_migration_settings(id: NodeId, old: &Properties, in_kraft_mode: &P
     let keys =
         ["controller.quorum.voters", "controller.listener.names", "sasl.mechanism.controller.protocol", PROTOCOL_MAP];
     let needed = in_kraft_mode.iter().filter(|(key, _)| keys.contains(key) || key.starts_with(&listener));
+
     let mut settings = Properties::new().with(ENABLE, true);
     for (key, value) in needed {
         settings = settings.with(key, value);
     }
+
     match old.get("broker.id").map(str::trim) {
         // In migration mode a broker needs its id before it has read meta.properties.
         None | Some("-1") => settings.with("broker.id", id).with("broker.id.generation.enable", false),
@@ -32,7 +34,7 @@ pub fn select_migration_settings(id: NodeId, old: &Properties, in_kraft_mode: &P
 }
 
 /// The CRC-32C checksum of `lines`, in hexadecimal.
-pub(super) fn sum_up(lines: &str) -> String {
+pub(super) fn compute_checksum(lines: &str) -> String {
     format!("{:08x}", crc32c::crc32c(lines.as_bytes()))
 }
 
@@ -55,7 +57,7 @@ impl ConfigFile {
 
     pub(crate) fn with_migration_block(&self, settings: &Properties) -> Self {
         let lines = settings.text();
-        self.with_lines(&format!("{FIRST_LINE}{lines}{LAST_LINE}{}\n", sum_up(&lines)))
+        self.with_lines(&format!("{FIRST_LINE}{lines}{LAST_LINE}{}\n", compute_checksum(&lines)))
     }
 
     /// The file without our migration settings, even if they were edited.
@@ -74,7 +76,7 @@ impl ConfigFile {
         let Some((before, rest)) = self.0.split_once(FIRST_LINE) else { return Ok(self.clone()) };
         if let Some((lines, last_line)) = rest.split_once(LAST_LINE) {
             let (checksum, after) = last_line.split_once('\n').unwrap_or((last_line, ""));
-            if lines.trim().is_empty() || sum_up(lines) == checksum {
+            if lines.trim().is_empty() || compute_checksum(lines) == checksum {
                 return Ok(join_around_block(before, after));
             }
         }

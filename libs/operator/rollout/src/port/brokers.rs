@@ -164,7 +164,7 @@ pub enum SwitchOutcome {
     Failed(Failure),
 }
 
-/// A switch for which the slow work is done.
+/// A switch is the restart of one broker with a new file. This one is ready to run: its slow preparation is done.
 #[async_trait(?Send)]
 pub trait PreparedSwitch {
     /// Writes every file under another name, stops the broker, renames the files, and launches the broker. Once the

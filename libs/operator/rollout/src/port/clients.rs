@@ -67,14 +67,14 @@ pub struct RefusedClient {
     pub user: Option<String>,
     /// Something that it was denied, such as `Topic orders`.
     pub resource: Option<String>,
-    /// Whether its login has failed in the handshake of TLS or SASL, and not because of its credentials. That is how port scans and
-    /// most health checks fail.
+    /// Whether its login has failed in the handshake of TLS or SASL, and not because of its credentials. That is how
+    /// port scans and most health checks fail.
     pub is_in_handshake: bool,
 }
 
 impl RefusedClient {
-    /// The name by which an operator accepts this client's refusals: its user, or, since addresses may change, its
-    /// address only if it has no user.
+    /// The name by which an operator accepts this client's refusals. That is its user if it has one, because addresses
+    /// may change, and otherwise its address.
     ///
     /// A failed handshake gets a name of its own, because a load balancer's health check has the same address as all
     /// the clients behind it. The result has no comma, because commas separate the items of `--accept`.

@@ -34,10 +34,10 @@ pub(crate) fn decide_next_step(
     // under-replicated, because starting it takes no partition offline.
     let unregistered = restarted.iter().filter(|id| !roll.place_of(**id).is_migrated()).count();
     let free_slots = question.at_once.max(1).saturating_sub(unregistered);
-    let down: BTreeSet<NodeId> =
+    let startable: BTreeSet<NodeId> =
         away.iter().copied().filter(|id| find_start_obstacle(roll, *id).is_none()).take(free_slots).collect();
-    if !down.is_empty() {
-        return Ok(RollStep::Restart(down));
+    if !startable.is_empty() {
+        return Ok(RollStep::Restart(startable));
     }
 
     let mut reasons = Vec::new();

@@ -1,4 +1,4 @@
-//! The one rolling restart, whatever its goal. A broker's turn is always the same:
+//! The rolling restart, or *roll*, that all stages share. A broker's turn is always the same:
 //!
 //! 1. poll the cluster and the machines (`watch`), and choose the broker (`forward` or `on_zookeeper`, both pure);
 //! 2. read its machine again, derive its new file, get a permit, and have the machine switch it (`turn`);
@@ -32,9 +32,9 @@ use crate::Rollout;
 use crate::waits::WaitTracker;
 use crate::wording::too_few_replicas;
 
-/// The pause between two polls is `PAUSE_FACTOR` times as long as the last poll took, but between `PAUSE` and
+/// The pause between two polls is `PAUSE_FACTOR` times as long as the last poll took, but between `PAUSE_MIN` and
 /// `PAUSE_MAX`. It grows because the controller may have to go through many partitions for each poll.
-const PAUSE: Duration = Duration::from_millis(500);
+const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long to retry something that should work at once, such as reading a file over a bad connection.
@@ -144,7 +144,7 @@ impl<'a> BrokerRoll<'a> {
         let result = tokio::select! {
             biased;
             result = self.restart_all(&mut watch) => result,
-            never = self.attend() => match never {},
+            never = self.run_background_tasks() => match never {},
         };
         // If the controllers can't see a restart yet, its permit is all that keeps other operators out. It is then left
         // to expire.
@@ -155,7 +155,7 @@ impl<'a> BrokerRoll<'a> {
     }
 
     /// Runs beside the restarts, however long their calls take: renews the permits, and acknowledges Ctrl-C.
-    async fn attend(&self) -> Infallible {
+    async fn run_background_tasks(&self) -> Infallible {
         let answer_interrupt = async {
             self.rollout.console.wait_for_interrupt().await;
             self.rollout
@@ -172,13 +172,13 @@ impl<'a> BrokerRoll<'a> {
         loop {
             let began = Instant::now();
             let view = watch.poll_cluster().await;
-            let pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE, PAUSE_MAX);
+            let pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
 
-            let progress = match view {
+            let outcome = match view {
                 Ok(view) => self.take_step(&view, watch, began, &mut failing_since).await?,
                 Err(failure) => StepOutcome::HeldUp(self.tolerate_outage(failure).await?),
             };
-            match progress {
+            match outcome {
                 StepOutcome::Done => return Ok(()),
                 StepOutcome::Advanced => {
                     waits = WaitTracker::begin(Instant::now());
@@ -225,6 +225,7 @@ impl<'a> BrokerRoll<'a> {
             Err(failure) => failure,
         };
 
+        // A refusal is waited out like any other obstacle. Other failures are only retried for `RETRY_TIMEOUT`.
         if failure.exit() != ExitStatus::Blocked {
             let first_failure = failing_since.get_or_insert(began);
             if first_failure.elapsed() >= RETRY_TIMEOUT {

@@ -127,7 +127,7 @@ pub(crate) enum BrokerNeed {
     /// It is back from its restart.
     Done,
     /// Waiting is enough: its process should register by itself, or it has exited and its session is about to end.
-    Time,
+    Wait,
     /// It is down, and others can't get in sync without it.
     Start,
     /// Its process is not in the cluster, and will not join it without a restart.
@@ -152,21 +152,22 @@ impl BrokerNeed {
         if !is_due && !is_begun {
             return Self::Nothing;
         }
-        // Even if no process was found: it may have been overlooked, and a broker that serves must not be stopped out
-        // of turn.
+
+        // This applies even if no process was found. The process may have been overlooked, and a broker that serves
+        // must not be stopped out of turn.
         if is_due && is_serving {
             return Self::Restart;
         }
         if is_serving {
-            return if state.is_running { Self::Done } else { Self::Time };
+            return if state.is_running { Self::Done } else { Self::Wait };
         }
         if !state.is_running {
             return Self::Start;
         }
-        if is_due && goal.is_backwards() { Self::Replacement } else { Self::Time }
+        if is_due && goal.is_backwards() { Self::Replacement } else { Self::Wait }
     }
 
-    pub(crate) fn takes_a_switch(self) -> bool {
+    pub(crate) fn requires_switch(self) -> bool {
         matches!(self, Self::Start | Self::Replacement | Self::Restart)
     }
 }
@@ -226,11 +227,12 @@ pub(crate) fn decide_next_step(
 ) -> RollStep {
     let select =
         |need| needs.iter().filter(move |(id, other)| *other == need && !restarted.contains(id)).map(|(id, _)| *id);
-    let late: Vec<_> = restarted.iter().copied().filter(|id| !members.has_arrived(*id)).collect();
+    let not_back: Vec<_> = restarted.iter().copied().filter(|id| !members.has_arrived(*id)).collect();
+
     let mut out_of_turn = select(BrokerNeed::Start).next();
     // Clients may still be using a broker that only the controllers can't reach, so such brokers are also restarted one
     // at a time.
-    if out_of_turn.is_none() && late.is_empty() {
+    if out_of_turn.is_none() && not_back.is_empty() {
         out_of_turn = select(BrokerNeed::Replacement).next();
     }
     if is_interrupted && (restarted.is_empty() || out_of_turn.is_some()) {
@@ -241,15 +243,18 @@ pub(crate) fn decide_next_step(
     }
 
     let mut reasons: Vec<_> =
-        late.into_iter().chain(select(BrokerNeed::Time)).map(WaitReason::NotBackOnZooKeeper).collect();
+        not_back.into_iter().chain(select(BrokerNeed::Wait)).map(WaitReason::NotBackOnZooKeeper).collect();
     // A rollback that has nothing to do can ignore the obstacles. On the way forward they always count, because a broker
     // that does not answer may still need its restart.
     let has_work = !restarted.is_empty() || needs.iter().any(|(_, need)| *need != BrokerNeed::Nothing);
     if !goal.is_backwards() || has_work {
         reasons.extend(members.obstacles.iter().cloned());
     }
+    if !reasons.is_empty() {
+        return RollStep::Wait(reasons);
+    }
+
     match select(BrokerNeed::Restart).next() {
-        _ if !reasons.is_empty() => RollStep::Wait(reasons),
         Some(id) => RollStep::Restart([id].into()),
         None => RollStep::Done,
     }
@@ -260,7 +265,7 @@ mod tests {
 
     use control_protocol::roll::{DualWriteState, FindingSummary, RollObstacle};
 
-    use super::BrokerNeed::{Done, Nothing, Replacement, Restart, Start, Time};
+    use super::BrokerNeed::{Done, Nothing, Replacement, Restart, Start, Wait};
     use super::*;
     use crate::broker_file::ConfigFile;
     use crate::port::HealthObstacle;
@@ -281,8 +286,8 @@ mod tests {
             (2, false, true, "", Replacement),
             (2, true, false, "", Start),
             (1, false, false, "", Start),
-            (1, false, true, "", Time),
-            (1, false, false, "zookeeper", Time),
+            (1, false, true, "", Wait),
+            (1, false, false, "zookeeper", Wait),
             (1, false, true, "zookeeper", Done),
         ] {
             let state = BrokerState {

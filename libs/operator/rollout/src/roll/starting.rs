@@ -21,15 +21,17 @@ pub(super) struct StartingBrokers(BTreeMap<NodeId, Instant>);
 
 impl StartingBrokers {
     /// Notes which brokers are `starting` now, and turns a step that would restart one of them too soon into a wait.
-    pub(super) fn spare(
+    pub(super) fn defer_restart(
         &mut self,
         starting: impl IntoIterator<Item = NodeId>,
         step: RollStep,
         now: Instant,
     ) -> RollStep {
         self.0 = starting.into_iter().map(|id| (id, self.0.get(&id).copied().unwrap_or(now))).collect();
+
         let RollStep::Restart(ids) = &step else { return step };
-        match ids.iter().find(|id| self.0.get(id).is_some_and(|since| now < *since + REGISTERS_WITHIN)) {
+        let may_still_register = |id: &NodeId| self.0.get(id).is_some_and(|since| now < *since + REGISTERS_WITHIN);
+        match ids.iter().find(|id| may_still_register(id)) {
             Some(id) => RollStep::Wait(vec![WaitReason::Starting(*id)]),
             None => step,
         }
@@ -53,7 +55,8 @@ mod tests {
             ("it has ended", 101, None, true),
             ("it was launched again", 102, Some(1), false),
         ] {
-            let step = brokers.spare(starting.map(NodeId), restart.clone(), began + Duration::from_secs(second));
+            let step =
+                brokers.defer_restart(starting.map(NodeId), restart.clone(), began + Duration::from_secs(second));
             assert_eq!(step == restart, is_restarted, "{what}");
         }
     }

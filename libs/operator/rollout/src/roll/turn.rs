@@ -52,8 +52,8 @@ impl<'a> BrokerRoll<'a> {
     /// is. Returns what the operator should know.
     ///
     /// # Errors
-    /// The controllers are not ready for restarts, or some brokers would not start in KRaft mode or can't be stopped safely:
-    /// all are listed.
+    /// The controllers are not ready for restarts, or some brokers would not start in KRaft mode or can't be stopped
+    /// safely. The error lists all such brokers.
     pub(crate) async fn check_kraft_mode(&mut self) -> Result<Vec<String>, Failure> {
         let report = self.rollout.assess_roll(&self.rollout.options.restarts).await?;
         if let Some(unknown) = self.question.among.iter().find(|id| !report.place_of(**id).is_known()) {
@@ -150,7 +150,8 @@ impl<'a> BrokerRoll<'a> {
             .call(format!("the check of broker {id}"), WORK, |port| port.derive_kraft_config(id, &baseline))
             .await?;
         if let Some(reading) = config.clients.take() {
-            self.rollout.save_baseline(id, reading, !report.list(RollPlace::is_migrated).is_empty())?;
+            let is_any_migrated = !report.list(RollPlace::is_migrated).is_empty();
+            self.rollout.save_baseline(id, reading, is_any_migrated)?;
         }
         let target = SwitchTarget::KraftMode {
             with_agent: baseline.old_release.is_some(),
@@ -240,7 +241,7 @@ impl<'a> BrokerRoll<'a> {
         }
 
         match self.request_permit(ids).await {
-            Ok(asked) => Ok(Some(PermittedTurn { switches, stop_by: asked + STOP_WITHIN })),
+            Ok(requested_at) => Ok(Some(PermittedTurn { switches, stop_by: requested_at + STOP_WITHIN })),
             Err(failure) => {
                 // The permit may have been granted despite the failure. It would then be renewed without another check
                 // of the cluster.
@@ -254,7 +255,7 @@ impl<'a> BrokerRoll<'a> {
 
     /// Requests the permit for these brokers, and returns a time that is no later than the start of its validity.
     async fn request_permit(&self, ids: &BTreeSet<NodeId>) -> Result<Instant, Failure> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let leader = &self.rollout.leader;
         let what = "the request for a permit";
         if self.authority == RollAuthority::OurControllers {
@@ -263,8 +264,9 @@ impl<'a> BrokerRoll<'a> {
             let validity =
                 if self.rollout.route.has_restarts_by_operator { OPERATORS_PERMIT_VALIDITY } else { PERMIT_VALIDITY };
             leader.call(what, STOP_WITHIN, |port| port.allow_restart(&question, &self.holder, validity)).await?;
-            return Ok(asked);
+            return Ok(requested_at);
         }
+
         // Once the brokers have the controller role back, there are no permits. But if one of our controllers leads, it
         // may belong to a new migration, which this rollback must not disturb.
         if self.goal.is_backwards() {
@@ -274,12 +276,14 @@ impl<'a> BrokerRoll<'a> {
             }
             return Ok(Instant::now());
         }
+
+        // Before the takeover a permit only keeps other operators out.
         if let Some(id) = ids.first() {
             self.return_permits().await;
             self.has_permit.set(true);
             leader.call(what, STOP_WITHIN, |port| port.reserve_restart(*id, &self.holder, PERMIT_VALIDITY)).await?;
         }
-        Ok(asked)
+        Ok(requested_at)
     }
 
     /// Switches these brokers at the same time, and waits until they are launched.
@@ -314,11 +318,7 @@ impl<'a> BrokerRoll<'a> {
             match outcome {
                 Ok(SwitchOutcome::Launched) => rollout.note_restart(id),
                 Ok(SwitchOutcome::LeftToOperator) => is_left_to_operator = true,
-                Ok(SwitchOutcome::Failed(failure))
-                    if rollout.read_broker(id).await.is_ok_and(|state| {
-                        state.is_running && !state.is_switching && watch.has_same_file(id, &state)
-                    }) =>
-                {
+                Ok(SwitchOutcome::Failed(failure)) if self.runs_as_before(id, watch).await => {
                     watch.note_untouched(id);
                     failures.push(failure.why(format!("broker {id} runs as before")));
                 }
@@ -337,6 +337,12 @@ impl<'a> BrokerRoll<'a> {
         }
         watch.note_launch();
         Ok(())
+    }
+
+    /// Reads a broker's machine, and returns whether a failed switch has left the broker running with the same file.
+    async fn runs_as_before(&self, id: NodeId, watch: &RollWatch<'_>) -> bool {
+        let Ok(state) = self.rollout.read_broker(id).await else { return false };
+        state.is_running && !state.is_switching && watch.has_same_file(id, &state)
     }
 
     /// Renews the permits periodically. The roll goes on if a renewal fails, because other runs can also see a restart

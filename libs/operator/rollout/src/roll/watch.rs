@@ -50,16 +50,16 @@ pub(super) struct RollWatch<'a> {
     /// How many polls in a row have found no obstacle.
     calm_polls: u32,
     pub(super) machines: BrokerStates,
-    machines_read: Instant,
+    machines_read_at: Instant,
     /// Brokers that another run may be restarting, each with the reason to think so.
     busy: BTreeMap<NodeId, WaitReason>,
     starting: StartingBrokers,
     /// The brokers that this roll has restarted, and that are not back yet.
     awaited: BTreeSet<NodeId>,
     /// When the first of the `awaited` brokers was stopped.
-    stopped: Instant,
+    stopped_at: Instant,
     /// When the last of the `awaited` brokers was launched; `None` while a switch has not answered.
-    launched: Option<Instant>,
+    launched_at: Option<Instant>,
     /// The brokers that this roll has restarted, and that are back.
     returned: BTreeSet<NodeId>,
     /// When a broker last came back. A turn is timed from here, so that the pace includes the checks between two
@@ -85,12 +85,12 @@ impl<'a> RollWatch<'a> {
             members: ClusterMembers::default(),
             calm_polls: 0,
             machines: BrokerStates::new(),
-            machines_read: now,
+            machines_read_at: now,
             busy: BTreeMap::new(),
             starting: StartingBrokers::default(),
             awaited: BTreeSet::new(),
-            stopped: now,
-            launched: Some(now),
+            stopped_at: now,
+            launched_at: Some(now),
             returned: BTreeSet::new(),
             last_return: None,
             uncompared: BTreeSet::new(),
@@ -104,10 +104,10 @@ impl<'a> RollWatch<'a> {
 
     pub(super) fn note_stop(&mut self, ids: &BTreeSet<NodeId>) {
         if self.awaited.is_empty() {
-            self.stopped = Instant::now();
+            self.stopped_at = Instant::now();
         }
         self.awaited.extend(ids);
-        self.launched = None;
+        self.launched_at = None;
         self.calm_polls = 0;
     }
 
@@ -120,13 +120,13 @@ impl<'a> RollWatch<'a> {
     }
 
     pub(super) fn note_launch(&mut self) {
-        self.launched = Some(Instant::now());
+        self.launched_at = Some(Instant::now());
         self.machines.retain(|id, _| !self.awaited.contains(id));
     }
 
-    /// Whether every restart of this roll is over, or shows as a broker that is out of the cluster.
+    /// Whether other runs can see every unfinished restart of this roll, because its broker is out of the cluster.
     pub(super) fn are_restarts_visible(&self) -> bool {
-        self.awaited.iter().all(|id| self.launched.is_some() && !self.members.is_serving(*id))
+        self.awaited.iter().all(|id| self.launched_at.is_some() && !self.members.is_serving(*id))
     }
 
     pub(super) async fn poll_cluster(&mut self) -> Result<ClusterView, Failure> {
@@ -138,6 +138,7 @@ impl<'a> RollWatch<'a> {
             self.members = ClusterMembers::of_report(&report, accepted);
             return Ok(ClusterView::Report(Box::new(report)));
         }
+
         let health = rollout.read_health().await?;
         self.members = ClusterMembers::of_health(&health, accepted);
         self.calm_polls = if self.members.obstacles.is_empty() { self.calm_polls + 1 } else { 0 };
@@ -159,7 +160,7 @@ impl<'a> RollWatch<'a> {
             permits_of_others.retain(|_, other| *other != holder.as_str());
         }
 
-        let is_interval_over = self.machines_read.elapsed() >= MACHINE_INTERVAL;
+        let is_interval_over = self.machines_read_at.elapsed() >= MACHINE_INTERVAL;
         let mut due = Vec::new();
         for id in brokers {
             if self.left_behind.contains(&id) {
@@ -175,7 +176,7 @@ impl<'a> RollWatch<'a> {
         }
         self.machines.extend(rollout.read_brokers(due).await);
         if is_interval_over {
-            self.machines_read = Instant::now();
+            self.machines_read_at = Instant::now();
         }
 
         self.busy.clear();
@@ -297,7 +298,7 @@ impl<'a> RollWatch<'a> {
 
         let starting: Vec<_> =
             report.list(RollPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
-        Ok(self.starting.spare(starting, step, Instant::now()))
+        Ok(self.starting.defer_restart(starting, step, Instant::now()))
     }
 
     /// If the servers dictate an order, replaces the chosen brokers with the one that is next in line, or waits until
@@ -363,7 +364,8 @@ impl<'a> RollWatch<'a> {
     }
 
     fn runs_with_kraft_file(&self, id: NodeId) -> bool {
-        matches!(self.machines.get(&id), Some(Ok(state)) if state.is_running && !state.has_failed && state.file.is_for_kraft_mode())
+        let Some(Ok(state)) = self.machines.get(&id) else { return false };
+        state.is_running && !state.has_failed && state.file.is_for_kraft_mode()
     }
 
     fn are_back(&self, view: &ClusterView) -> Result<bool, Failure> {
@@ -382,34 +384,34 @@ impl<'a> RollWatch<'a> {
     fn announce_return(&mut self, view: &ClusterView) {
         let BrokerRoll { rollout, goal, .. } = self.roll;
         let ids = std::mem::take(&mut self.awaited);
-        let turn_began = self.last_return.replace(Instant::now()).unwrap_or(self.stopped);
+        let turn_began = self.last_return.replace(Instant::now()).unwrap_or(self.stopped_at);
         self.pace.add(ids.len(), turn_began.elapsed());
 
-        let (remaining, is_compared) = match (goal, view) {
+        let (remaining, are_listeners_compared) = match (goal, view) {
             (RollGoal::Kraft, ClusterView::Report(report)) => {
                 let as_before = report.select(|broker| broker.listeners.is_some() && !broker.has_worse_listener());
                 (report.list(RollPlace::is_remaining).len(), ids.is_subset(&as_before))
             }
             _ => {
                 let needs = list_needs(*goal, &self.machines, &self.members, |_| true).unwrap_or_default();
-                (needs.iter().filter(|(_, need)| need.takes_a_switch()).count(), true)
+                (needs.iter().filter(|(_, need)| need.requires_switch()).count(), true)
             }
         };
 
-        let rest = self
+        let estimate = self
             .pace
             .estimate_time_left(remaining)
             .map(|time| format!("; {remaining} to go, in {} at this pace", format_duration(time)));
-        let time = format_duration(self.stopped.elapsed());
+        let time = format_duration(self.stopped_at.elapsed());
         rollout.console.print_event(&format!(
             "{} back after {time}{}",
             name_brokers_with_verb(&ids),
-            rest.unwrap_or_default()
+            estimate.unwrap_or_default()
         ));
         for id in &ids {
             rollout.console.announce(&MessageCode::BrokerBack.about(id));
         }
-        if !is_compared {
+        if !are_listeners_compared {
             rollout.console.print_event(
                 "the listeners were not compared, because the active controller did not see them before the restart",
             );
@@ -422,7 +424,7 @@ impl<'a> RollWatch<'a> {
     /// Fails if a restarted broker has exited. An unreadable machine is not a failure, because the broker may be
     /// running.
     fn check_starts(&mut self) -> Result<(), Failure> {
-        let is_overdue = self.launched.is_some_and(|launched| launched.elapsed() > LAUNCH_TIMEOUT);
+        let is_overdue = self.launched_at.is_some_and(|launched| launched.elapsed() > LAUNCH_TIMEOUT);
         for id in &self.awaited.clone() {
             let Some(Ok(BrokerState { has_failed, is_running, journal, location, .. })) = self.machines.get(id) else {
                 continue;
@@ -459,15 +461,19 @@ impl<'a> RollWatch<'a> {
         self.awaited.retain(|id| !ids.contains(id));
         self.machines.retain(|id, _| !ids.contains(id));
         self.left_behind.extend(ids);
-        self.launched.get_or_insert_with(Instant::now);
+        self.launched_at.get_or_insert_with(Instant::now);
         Ok(())
     }
 
     /// Fails if a restarted broker has come back in ZooKeeper mode, because waiting would not change that.
     fn refuse_zookeeper_mode(&self, report: &RollReport) -> Result<(), Failure> {
-        let is_overdue = self.launched.is_some_and(|launched| launched.elapsed() > SESSION_ENDS_WITHIN);
+        let is_overdue = self.launched_at.is_some_and(|launched| launched.elapsed() > SESSION_ENDS_WITHIN);
+        if !is_overdue {
+            return Ok(());
+        }
+
         let is_on_zookeeper = |id| matches!(report.place_of(id), RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper);
-        match self.awaited.iter().find(|id| is_overdue && is_on_zookeeper(**id)) {
+        match self.awaited.iter().find(|id| is_on_zookeeper(**id)) {
             None => Ok(()),
             Some(id) => Err(Failure::failed(format!("broker {id} runs in ZooKeeper mode after its restart"))
                 .why("it was not stopped, or was started with its old file")

@@ -52,6 +52,7 @@ impl MigrationStage for BrokersStage {
                 .whys(blockers.iter().map(ToString::to_string))
                 .next("fix that, then run the same command again"));
         }
+
         rollout.judge_surveyed_restart(survey).await?;
         let members = list_members(survey);
         let migrated = survey.seen_brokers().filter(|(id, _)| members.mode_of(*id) == MemberMode::InKraftMode);
@@ -59,6 +60,7 @@ impl MigrationStage for BrokersStage {
             Failure::blocked("a broker in KRaft mode needs your attention"),
             &Vec::from_iter(migrated.filter_map(|(id, state)| find_objection(id, state))),
         )?;
+
         BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers).check_kraft_mode().await
     }
 
@@ -111,13 +113,12 @@ impl MigrationStage for BrokersStage {
         }
         let members = list_members(survey);
         let mut due = list_needs(RollGoal::ZooKeeper, &survey.brokers, &members, |id| rollout.may_leave_behind(id))?;
-        due.retain(|(_, need)| need.takes_a_switch());
+        due.retain(|(_, need)| need.requires_switch());
+
         let replaced =
             Vec::from_iter(due.iter().filter(|(_, need)| *need == BrokerNeed::Replacement).map(|(id, _)| *id));
-        if !replaced.iter().all(|id| rollout.may_leave_behind(*id))
-            && !survey.has_migration()?
-            && members.list(MemberMode::OnZooKeeper).is_empty()
-        {
+        let is_accepted = replaced.iter().all(|id| rollout.may_leave_behind(*id));
+        if !is_accepted && !survey.has_migration()? && members.list(MemberMode::OnZooKeeper).is_empty() {
             return Err(Failure::blocked(
                 "brokers run in KRaft mode, but ZooKeeper shows neither a migration nor a broker",
             )
@@ -151,8 +152,9 @@ impl MigrationStage for BrokersStage {
     }
 
     fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
-        let is_served =
+        let do_controllers_serve =
             survey.controllers.has_taken_over() && survey.controllers.leader().is_some_and(|status| !status.sealed);
+
         // A broker with migration settings can't start without controllers, so it is left to the stage
         // `migration-mode`, which removes those settings.
         let members = list_members(survey);
@@ -160,7 +162,7 @@ impl MigrationStage for BrokersStage {
             let has_not_returned = state.zookeeper_file.is_some() && members.mode_of(id) != MemberMode::OnZooKeeper;
             state.is_switched() || has_not_returned && !state.file.has_migration_block()
         };
-        is_served || survey.has_migration() == Ok(false) && survey.seen_brokers().any(is_unfinished)
+        do_controllers_serve || survey.has_migration() == Ok(false) && survey.seen_brokers().any(is_unfinished)
     }
 
     async fn undo(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {

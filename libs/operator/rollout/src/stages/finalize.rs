@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use control_protocol::roll::refuse_way_back;
 use diagnostics::Failure;
-
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 
@@ -70,6 +69,7 @@ impl MigrationStage for FinalizeStage {
         rollout
             .confirm("Type yes to finalize it; any other answer leaves the cluster as it is:", "nothing was finalized")
             .await?;
+
         // Repeat our checks, because the question may have been on the screen for an hour. The controllers repeat
         // theirs.
         rollout.prepare_finalization().await?;
@@ -108,14 +108,15 @@ impl Rollout<'_> {
     /// metadata is outdated once the migration is finalized.
     ///
     /// # Errors
-    /// A rollback has begun, a broker is not fit to run without ZooKeeper, its machine can't be reached, or the roll call of the
-    /// clients has something that is not accepted.
+    /// A rollback has begun, a broker is not fit to run without ZooKeeper, its machine can't be reached, or the roll
+    /// call of the clients has something that is not accepted.
     async fn prepare_finalization(&self) -> Result<(), Failure> {
         let survey = self.survey().await;
         survey.direction().require(control_protocol::roll::RollDirection::Forward)?;
         survey.require_brokers_in_kraft_mode()?;
         self.check_source().await?;
         self.keep_last_roll_call().await?;
+
         let lock_out = async |id| {
             self.brokers
                 .call(format!("the log directories of broker {id} to be marked as KRaft-only"), WORK, |port| {

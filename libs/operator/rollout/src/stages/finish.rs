@@ -68,6 +68,7 @@ impl MigrationStage for FinishStage {
         // A broker may not have survived the new feature levels. Check now, because we can only read Kafka's log while
         // our program is still installed.
         rollout.wait_for_brokers(&rollout.survey().await).await?;
+
         // Raising the features changes what clients get.
         let roll_call = rollout.take_roll_call_after_finalization(survey).await;
         if let Some(roll_call) = &roll_call {
@@ -78,9 +79,9 @@ impl MigrationStage for FinishStage {
         }
 
         // Write the report only if no earlier run has begun to remove our files, because it would then be incomplete.
-        if controllers.select(|state| !state.has_program).is_empty()
-            && !controllers.select(|state| state.has_files_set_aside).is_empty()
-        {
+        let do_all_have_program = controllers.select(|state| !state.has_program).is_empty();
+        let has_files_set_aside = !controllers.select(|state| state.has_files_set_aside).is_empty();
+        if do_all_have_program && has_files_set_aside {
             let name = rollout.console.save_report(&rollout.make_report(controllers, &rollout.route.cluster).await?)?;
             rollout.console.print_event(&format!("wrote {name}"));
             rollout.console.announce(MessageCode::ReportWritten.name());
@@ -100,6 +101,7 @@ impl MigrationStage for FinishStage {
         if removed.is_ok() {
             rollout.console.print_event("removed zk2kraft from the controllers' machines");
         }
+
         // Harm to clients is reported before the result of the removal. If the operator does the removal, the next run
         // finds this stage done, and would never report it.
         if let Some(roll_call) = &roll_call {
@@ -140,6 +142,7 @@ impl Rollout<'_> {
     /// # Errors
     /// No such machine can be reached, or none has the program any longer.
     async fn make_report(&self, survey: &ControllerSurvey, name: &str) -> Result<String, Failure> {
+        // Prefer the leader's machine, and then one that still has our controller's files.
         let best = survey.select(|state| state.has_program).into_iter().max_by_key(|machine| {
             (machine.leads(), machine.state.as_ref().is_ok_and(|state| state.has_files_set_aside))
         });
@@ -147,6 +150,7 @@ impl Rollout<'_> {
             Failure::failed("no controller's machine has zk2kraft")
                 .next("`migrate` has written report.html into its folder before it removed it")
         })?;
+
         let mut audit_log = self.read_audit_logs(survey).await?;
         if survey.is_finalized() {
             audit_log.extend(self.read_roll_call_entries());

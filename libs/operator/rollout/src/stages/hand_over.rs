@@ -93,7 +93,8 @@ impl MigrationStage for HandOverStage {
     }
 }
 
-/// Whether the hand-over has begun. From then on we don't wait for brokers, because none can come back without a controller.
+/// Whether the hand-over has begun. From then on we don't wait for brokers, because none can come back without a
+/// controller.
 fn has_begun(survey: &ControllerSurvey) -> bool {
     survey.is_any_handed_over() || survey.newest_status().is_some_and(|status| status.sealed)
 }
@@ -188,13 +189,9 @@ impl Rollout<'_> {
     /// Starts Kafka's controller on every machine that has a log. The directories that were handed over come first,
     /// because a directory that missed the hand-over may lack the end of the log.
     async fn start_kafka_everywhere(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
-        let started = join_all(
-            survey
-                .select(|state| state.data_dir.is_handed_over())
-                .into_iter()
-                .map(|machine| self.start_kafka(machine, Duration::ZERO)),
-        )
-        .await;
+        let handed_over = survey.select(|state| state.data_dir.is_handed_over());
+        let started = join_all(handed_over.into_iter().map(|machine| self.start_kafka(machine, Duration::ZERO))).await;
+
         let majority_is_handed_over = survey.has_majority(|dir| dir.is_handed_over());
         let catch_up = async |machine: &SurveyedMachine| {
             if majority_is_handed_over {
@@ -242,13 +239,11 @@ impl Rollout<'_> {
         &self,
         survey: &ControllerSurvey,
     ) -> Result<Option<HandOverOutcome>, Failure> {
-        let checks = survey.select(|state| state.has_files_set_aside && state.has_program).into_iter().map(
-            |SurveyedMachine { id, host, .. }| {
-                self.controllers.call(format!("the check of Kafka's controller on {host}"), WORK, |port| {
-                    port.confirm_hand_over(*id)
-                })
-            },
-        );
+        let machines = survey.select(|state| state.has_files_set_aside && state.has_program);
+        let checks = machines.into_iter().map(|SurveyedMachine { id, host, .. }| {
+            self.controllers
+                .call(format!("the check of Kafka's controller on {host}"), WORK, |port| port.confirm_hand_over(*id))
+        });
         Ok(try_join_all(checks).await?.pop())
     }
 
@@ -257,9 +252,8 @@ impl Rollout<'_> {
     /// mounted looks the same.
     async fn replace_lost_logs(&self, partitions: u64) -> Result<(), Failure> {
         let survey = self.survey_controllers().await;
-        for machine @ SurveyedMachine { id, host, .. } in
-            survey.select(|state| matches!(state.data_dir, Absent | RolledBack))
-        {
+        for machine in survey.select(|state| matches!(state.data_dir, Absent | RolledBack)) {
+            let SurveyedMachine { id, host, .. } = machine;
             let refusal = Failure::blocked(format!("controller {id} on {host} has no log"))
                 .next("if a disk is not mounted, mount it, then run the same command again");
             if !survey.has_majority(|dir| dir == KafkaInCharge) {
@@ -270,6 +264,7 @@ impl Rollout<'_> {
                     .why("Kafka's other controllers run without it")
                     .next(format!("if the machine or its disk was replaced, `zk2kraft migrate --lost-log {id}` has it fetch the leader's log")));
             }
+
             self.install_controller(machine, &self.find_outdated(machine).await?).await?;
             self.prepare_kafka(machine, partitions).await?;
             self.controllers

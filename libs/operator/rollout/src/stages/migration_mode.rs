@@ -26,7 +26,7 @@ impl MigrationStage for MigrationModeStage {
     }
 
     fn is_done(&self, survey: &ClusterSurvey) -> bool {
-        is_rolled(survey)
+        is_roll_done(survey)
     }
 
     fn describe(&self, _: &ClusterSurvey, is_done: bool) -> String {
@@ -90,11 +90,11 @@ impl MigrationStage for MigrationModeStage {
 }
 
 /// Whether the roll would neither restart a broker nor wait for one.
-fn is_rolled(survey: &ClusterSurvey) -> bool {
+fn is_roll_done(survey: &ClusterSurvey) -> bool {
     let Some(Ok(health)) = &survey.health else { return survey.controllers.has_taken_over() };
     let members = ClusterMembers::of_health(health, &Default::default());
-    list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)
-        .is_ok_and(|needs| decide_next_step(RollGoal::Migration, &needs, &members, &[].into(), false) == RollStep::Done)
+    let Ok(needs) = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false) else { return false };
+    decide_next_step(RollGoal::Migration, &needs, &members, &[].into(), false) == RollStep::Done
 }
 
 /// Checks the roll, and returns how many brokers it will restart.
@@ -102,19 +102,21 @@ async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usi
     let health = survey.health.clone().transpose()?.unwrap_or_default();
     let members = ClusterMembers::of_health(&health, &Default::default());
     let needs = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)?;
+
     // Skip the check while an earlier run's restart is unfinished. The rules would refuse such a cluster, and only the
     // roll can finish that restart.
     let is_begun = survey.seen_brokers().any(|(_, state)| state.is_switching || state.has_original_file);
     let is_settled = members.obstacles.is_empty()
-        && !needs.iter().any(|(_, need)| matches!(need, BrokerNeed::Start | BrokerNeed::Time));
+        && !needs.iter().any(|(_, need)| matches!(need, BrokerNeed::Start | BrokerNeed::Wait));
     if !is_begun || is_settled {
         rollout.check_cluster().await?;
     }
+
     if !health.too_few_replicas.is_empty() {
         return Err(too_few_replicas(
             "no broker was restarted, because restarting some of them would make partitions unavailable",
             health.too_few_replicas,
         ));
     }
-    Ok(needs.iter().filter(|(_, need)| need.takes_a_switch()).count())
+    Ok(needs.iter().filter(|(_, need)| need.requires_switch()).count())
 }

@@ -152,6 +152,7 @@ impl MigrationStage for TakeoverStage {
             rollout.print_lines(&remarks);
             return Ok(());
         }
+
         let give_back = async |despite_brokers| {
             let order =
                 RollbackOrder { dry_run: false, election_max: rollout.options.election_timeout, despite_brokers };

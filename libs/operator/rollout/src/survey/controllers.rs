@@ -36,7 +36,7 @@ pub struct ControllerSurvey {
 }
 
 /// Whether this controller's log has the complete copy of ZooKeeper's metadata.
-fn is_copied(status: &StatusReport) -> bool {
+fn has_complete_copy(status: &StatusReport) -> bool {
     status.finalized || status.migration_state == ZkMigrationState::Migration
 }
 
@@ -54,13 +54,14 @@ impl ControllerSurvey {
     /// Call this if ZooKeeper shows no migration. If most machines have no log either, a controller that believes in a
     /// migration has missed a rollback, and its log is marked as outdated.
     pub(super) fn mark_outdated_logs(&mut self) {
-        if self.can_be_undone() == Some(false)
-            || !self.has_majority(|dir| matches!(dir, DataDirState::Absent | DataDirState::RolledBack))
-        {
+        let are_most_logs_gone =
+            self.has_majority(|dir| matches!(dir, DataDirState::Absent | DataDirState::RolledBack));
+        if self.is_finalized() || !are_most_logs_gone {
             return;
         }
+
         for state in self.machines.iter_mut().filter_map(|machine| machine.state.as_mut().ok()) {
-            if state.status.take_if(|status| is_copied(status) || status.taking_over).is_some() {
+            if state.status.take_if(|status| has_complete_copy(status) || status.taking_over).is_some() {
                 state.data_dir = DataDirState::Outdated;
             }
         }
@@ -72,7 +73,8 @@ impl ControllerSurvey {
 
     /// Whether the takeover is over, and has succeeded.
     pub(crate) fn has_taken_over(&self) -> bool {
-        self.is_finalized() || self.newest_status().is_some_and(|status| is_copied(status) && !status.taking_over)
+        self.is_finalized()
+            || self.newest_status().is_some_and(|status| has_complete_copy(status) && !status.taking_over)
     }
 
     fn statuses(&self) -> impl Iterator<Item = &StatusReport> {
@@ -108,7 +110,7 @@ impl ControllerSurvey {
 
     /// Whether brokers depend on our controllers, according to the newest status.
     pub fn is_in_charge(&self) -> bool {
-        self.newest_status().is_some_and(|status| is_copied(status) || status.taking_over)
+        self.newest_status().is_some_and(|status| has_complete_copy(status) || status.taking_over)
     }
 
     /// Whether the leader counts this controller's vote.

@@ -27,8 +27,8 @@ use crate::{MigrationRoute, Rollout};
 /// What each broker's machine shows, or why that is not known, by the broker's id.
 pub(crate) type BrokerStates = BTreeMap<NodeId, Result<BrokerState, Failure>>;
 
-/// What was seen of a cluster. A part is `None` if it does not matter at this stage, and an error if it could not be
-/// seen.
+/// What was seen of a cluster. A part is `None` if it does not matter in the current stage, and an error if it could
+/// not be seen.
 pub struct ClusterSurvey {
     pub(crate) route: MigrationRoute,
     /// The controllers' machines.
@@ -80,32 +80,36 @@ impl ClusterSurvey {
     /// No controller was seen. The error has the reason and the next step.
     pub fn require_controller(&self) -> Result<(), Failure> {
         let controllers = &self.controllers;
-        let lack = Failure::failed("the cluster has no controller, so no partition gets a new leader");
-        let start = "start the machines that are down, then run `zk2kraft migrate`";
+        let outage = Failure::failed("the cluster has no controller, so no partition gets a new leader");
+        let advice = "start the machines that are down, then run `zk2kraft migrate`";
+
         if controllers.is_any_handed_over() {
-            let runs =
+            let do_most_run =
                 controllers.has_majority(|dir| matches!(dir, DataDirState::KafkaStarted | DataDirState::KafkaInCharge));
-            let leads = runs && controllers.count_data_dirs(|dir| dir == DataDirState::KafkaInCharge) > 0;
-            return if leads {
-                Ok(())
-            } else {
-                Err(lack.why("no majority of Kafka's controllers was seen with a leader").next(start))
-            };
+            let has_leader = controllers.count_data_dirs(|dir| dir == DataDirState::KafkaInCharge) > 0;
+            if do_most_run && has_leader {
+                return Ok(());
+            }
+            return Err(outage.why("no majority of Kafka's controllers was seen with a leader").next(advice));
         }
+
         if self.zookeeper().is_some_and(|zookeeper| zookeeper.controller.is_some()) {
             return Ok(());
         }
         let has_migration = self
             .has_migration()
             .map_err(|failure| failure.while_doing("it is not known whether the cluster has a controller"))?;
+        if !has_migration {
+            return Err(outage.why("no broker has that role in ZooKeeper").next("start a broker"));
+        }
+
         match controllers.leader() {
-            _ if !has_migration => Err(lack.why("no broker has that role in ZooKeeper").next("start a broker")),
             Some(status) if !status.sealed => Ok(()),
-            Some(status) => Err(lack.whys(status.reason.clone()).next(start)),
+            Some(status) => Err(outage.whys(status.reason.clone()).next(advice)),
             None if controllers.is_finalized() => {
-                Err(lack.why("none of zk2kraft's controllers is known to be active").next(start))
+                Err(outage.why("none of zk2kraft's controllers is known to be active").next(advice))
             }
-            None => Err(lack
+            None => Err(outage
                 .why("none of zk2kraft's controllers is known to be active")
                 .next("start the machines that are down, then run `zk2kraft migrate --until controllers`")),
         }
@@ -117,44 +121,55 @@ impl ClusterSurvey {
     /// Blocked, with a list of the brokers for which that could not be confirmed.
     pub fn require_brokers_in_kraft_mode(&self) -> Result<(), Failure> {
         let modes = self.modes.clone().transpose()?;
-        let inspect = |(id, state): (&NodeId, &Result<BrokerState, Failure>)| {
-            let with_advice = |failure: Failure| Some(failure.next(advise_on_absent_broker(*id)));
-            let is_in_cluster = modes.as_ref().is_none_or(|modes| modes.get(*id) == Some(RegisteredMode::InKraftMode));
-            match state {
-                Err(failure) => with_advice(failure.clone().while_doing(format!("broker {id} can't be inspected"))),
-                Ok(state) if !state.file.is_for_kraft_mode() => {
-                    let general_advice = || {
-                        format!(
-                            "put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml; {}",
-                            advise_on_retirement(*id)
-                        )
-                    };
-                    Some(
-                        Failure::blocked(format!("broker {id} can't start in KRaft mode with {}", state.location))
-                            .next(advise_on_replaced_file(state).unwrap_or_else(general_advice)),
-                    )
-                }
-                Ok(state) if !state.is_running => with_advice(
-                    state
-                        .service_fault
-                        .clone()
-                        .unwrap_or_else(|| {
-                            Failure::blocked(format!("broker {id} is down: no process has {}", state.location))
-                        })
-                        .whys(state.journal.clone()),
-                ),
-                Ok(state) if !is_in_cluster => with_advice(state.service_fault.clone().unwrap_or_else(|| {
-                    Failure::blocked(format!("broker {id} has a process, but is not in the cluster"))
-                })),
-                Ok(state) => find_objection(*id, state),
+        let mut failures = Vec::new();
+        for (id, state) in &self.brokers {
+            if let Some(failure) = explain_unfit_broker(*id, state, modes.as_ref()) {
+                failures.push(failure.with_code(MessageCode::BrokerUnfit.about(id)));
             }
-        };
-        let name_unfit = |(id, state)| Some(inspect((id, state))?.with_code(MessageCode::BrokerUnfit.about(id)));
-        refuse_all(
-            Failure::blocked("not every broker is fit to run without ZooKeeper"),
-            &self.brokers.iter().filter_map(name_unfit).collect::<Vec<_>>(),
-        )
+        }
+        refuse_all(Failure::blocked("not every broker is fit to run without ZooKeeper"), &failures)
     }
+}
+
+/// Why this broker is not fit to run without ZooKeeper; `None` if it is fit.
+fn explain_unfit_broker(
+    id: NodeId,
+    state: &Result<BrokerState, Failure>,
+    modes: Option<&BrokerModes>,
+) -> Option<Failure> {
+    let state = match state {
+        Ok(state) => state,
+        Err(failure) => {
+            let failure = failure.clone().while_doing(format!("broker {id} can't be inspected"));
+            return Some(failure.next(advise_on_absent_broker(id)));
+        }
+    };
+
+    if !state.file.is_for_kraft_mode() {
+        let advice = advise_on_replaced_file(state).unwrap_or_else(|| {
+            format!(
+                "put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml; {}",
+                advise_on_retirement(id)
+            )
+        });
+        let failure = Failure::blocked(format!("broker {id} can't start in KRaft mode with {}", state.location));
+        return Some(failure.next(advice));
+    }
+
+    if !state.is_running {
+        let down = Failure::blocked(format!("broker {id} is down: no process has {}", state.location));
+        let failure = state.service_fault.clone().unwrap_or(down);
+        return Some(failure.whys(state.journal.clone()).next(advise_on_absent_broker(id)));
+    }
+
+    let is_in_cluster = modes.is_none_or(|modes| modes.get(id) == Some(RegisteredMode::InKraftMode));
+    if !is_in_cluster {
+        let absent = Failure::blocked(format!("broker {id} has a process, but is not in the cluster"));
+        let failure = state.service_fault.clone().unwrap_or(absent);
+        return Some(failure.next(advise_on_absent_broker(id)));
+    }
+
+    find_objection(id, state)
 }
 
 async fn run_if<T>(is_needed: bool, work: impl Future<Output = T>) -> Option<T> {

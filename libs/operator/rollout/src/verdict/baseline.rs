@@ -54,6 +54,7 @@ impl ClusterBaseline {
         if let Some(logins) = ClientTally::of(&broker.last).errors.remove(FAILED_LOGIN) {
             self.errors.entry(FAILED_LOGIN.to_owned()).or_default().merge(&logins, u64::max);
         }
+
         let Ok(counters) = &broker.last.counters else { return };
         self.releases.insert(counters.release.clone());
         for (software, connections) in &counters.connections {
@@ -111,6 +112,7 @@ impl ClusterBaseline {
         let Some(before) = self.errors.get(kind) else { return Some(current.clone()) };
         let count_max = self.estimate_count_max(kind, before, periods);
         let mut new = current.clone();
+
         // A client that the baseline does not name is only new if brokers log this kind of error. For other kinds the
         // baseline can't name any client.
         new.clients.retain(|identity, (_, count)| {
@@ -118,14 +120,16 @@ impl ClusterBaseline {
             count.is_some_and(|count| count as f64 > share * count_max)
         });
         if !new.clients.is_empty() {
-            let shares: Option<u64> = new.clients.values().map(|(_, count)| *count).sum();
-            new.count = shares.unwrap_or(current.count);
+            let count_if_known: Option<u64> = new.clients.values().map(|(_, count)| *count).sum();
+            new.count = count_if_known.unwrap_or(current.count);
             return Some(new);
         }
+
         new.listeners.retain(|name| !before.listeners.contains(name));
         if !new.listeners.is_empty() {
             return Some(new);
         }
+
         if current.count as f64 > count_max { Some(current.clone()) } else { None }
     }
 

@@ -25,6 +25,9 @@ const ROUTINE_RATE_MIN: f64 = 0.5;
 /// A broker's one-minute rate means little until it has run this long.
 const RATE_KNOWN_AFTER: Duration = Duration::from_secs(120);
 
+/// A reading from an earlier roll call is only used if it is at most this old.
+const READING_AGE_MAX: Duration = Duration::from_secs(60);
+
 /// The errors of a broker that may be frequent, each with its number per second.
 pub(super) type SuspectErrors = BTreeMap<String, f64>;
 
@@ -72,7 +75,7 @@ pub(super) fn drop_routine(suspects: &mut SuspectErrors) {
 /// must not be too old, because errors that have only just begun would be lost in the average.
 pub(super) fn is_recent(earlier: &ClientCounters, later: &ClientCounters) -> bool {
     let age = later.uptime.saturating_sub(earlier.uptime);
-    (READ_AGAIN_AFTER[0]..=Duration::from_secs(60)).contains(&age)
+    (READ_AGAIN_AFTER[0]..=READING_AGE_MAX).contains(&age)
 }
 
 /// Keeps the suspects that were also frequent between the two readings, and those whose limit is so low that no error

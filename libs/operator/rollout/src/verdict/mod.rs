@@ -29,7 +29,7 @@ use self::baseline::ClusterBaseline;
 use self::frequent::{READ_AGAIN_AFTER, SuspectErrors, drop_routine, find_suspects, is_recent, keep_lasting};
 pub(crate) use self::records::KeptRollCall;
 use self::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
-use self::wording::{format_row, refuse_unaccepted, summarize};
+use self::wording::{RollbackOption, format_row, refuse_unaccepted, summarize};
 use crate::context::for_each_broker;
 use crate::port::timed::WORK;
 use crate::port::{ClientCounters, ClientReading};
@@ -55,13 +55,13 @@ impl Rollout<'_> {
             return self.refuse_harm_after_finalization(&roll_call);
         }
         let Some(report) = survey.roll() else { return Ok(()) };
-        if !is_judged(report) {
+        if !has_anything_to_judge(report) {
             return Ok(());
         }
         let roll_call = self.take_roll_call(RollCallOccasion::Inquiry, report, &survey.controllers).await;
         self.show_roll_call(&roll_call);
         report.clients.check()?;
-        refuse_unaccepted(&roll_call, true)
+        refuse_unaccepted(&roll_call, RollbackOption::Available)
     }
 
     /// Shows the roll call before the point of no return.
@@ -71,7 +71,7 @@ impl Rollout<'_> {
     pub(crate) async fn show_last_roll_call(&self) -> Result<(), Failure> {
         let roll_call = self.take_last_roll_call().await?;
         self.show_roll_call(&roll_call);
-        refuse_unaccepted(&roll_call, true)?;
+        refuse_unaccepted(&roll_call, RollbackOption::Available)?;
         self.verdicts.borrow_mut().passed = Some(roll_call);
         Ok(())
     }
@@ -87,7 +87,7 @@ impl Rollout<'_> {
             Some(roll_call) if self.options.is_confirmed => roll_call,
             _ => self.take_last_roll_call().await?,
         };
-        refuse_unaccepted(&roll_call, true)?;
+        refuse_unaccepted(&roll_call, RollbackOption::Available)?;
         self.save_roll_call(KeptRollCall::BeforeFinalize, roll_call)
     }
 
@@ -109,6 +109,7 @@ impl Rollout<'_> {
         };
         let mut accepted = self.accepted().clone();
         accepted.extend(earlier.rows.into_iter().flat_map(|row| row.accept));
+
         let evidence = ClientEvidence { controllers: self.load_controller_counts(), ..ClientEvidence::default() };
         let evidence = self.add_brokers(RollCallOccasion::Inquiry, survey.brokers.keys().copied(), evidence).await;
         let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &accepted);
@@ -122,7 +123,7 @@ impl Rollout<'_> {
     /// # Errors
     /// Blocked: clients are harmed, and that is not accepted.
     pub(crate) fn refuse_harm_after_finalization(&self, roll_call: &RollCall) -> Result<(), Failure> {
-        refuse_unaccepted(roll_call, false)
+        refuse_unaccepted(roll_call, RollbackOption::Gone)
     }
 
     /// Calls [`Self::judge_restart`] with the report in `survey`, if it has one.
@@ -131,13 +132,13 @@ impl Rollout<'_> {
         self.judge_restart(report, None).await
     }
 
-    /// Shows the verdict on the last restart, unless there was none, or this run has shown it already. `since` is when this run saw
-    /// that broker return.
+    /// Shows the verdict on the last restart, unless there was none, or this run has shown it already. `since` is when
+    /// this run saw that broker return.
     ///
     /// # Errors
     /// Blocked: clients are harmed, and that is not accepted.
     pub(crate) async fn judge_restart(&self, report: &RollReport, since: Option<Instant>) -> Result<(), Failure> {
-        if !is_judged(report) {
+        if !has_anything_to_judge(report) {
             return Ok(());
         }
         let Some(id) = report.clients.broker else { return Ok(()) };
@@ -161,7 +162,7 @@ impl Rollout<'_> {
                 self.console.print(&line);
             }
         }
-        refuse_unaccepted(&roll_call, true)?;
+        refuse_unaccepted(&roll_call, RollbackOption::Available)?;
         shown.broker = if report.clients.awaited.is_empty() { Some(id) } else { None };
         Ok(())
     }
@@ -194,6 +195,7 @@ impl Rollout<'_> {
             }
         }
         self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
+
         let evidence = self.add_brokers(occasion, report.list(RollPlace::is_migrated).into_iter(), evidence).await;
         let roll_call = evidence.take_roll_call(occasion, self.accepted());
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
@@ -270,12 +272,14 @@ impl Rollout<'_> {
             if matches!(occasion, RollCallOccasion::Restart(restarted) if restarted != id) {
                 drop_routine(&mut suspects);
             }
+
             let earlier = self.verdicts.borrow_mut().counters.insert(id, counters.clone());
             if let Some(earlier) = earlier.filter(|earlier| is_recent(earlier, counters)) {
                 keep_lasting(&mut suspects, &evidence.baseline, &earlier, counters);
             }
             Some(self.watch_suspects(id, suspects, &evidence.baseline, counters.clone(), read_at).await)
         };
+
         for (id, frequent) in for_each_broker(evidence.brokers.keys().copied(), watch).await {
             evidence.brokers.entry(id).and_modify(|broker| broker.frequent = frequent.unwrap_or_default());
         }
@@ -317,6 +321,6 @@ impl Rollout<'_> {
 }
 
 /// Whether there is anything to judge: the cluster is going forward, and at least one broker is in KRaft mode.
-fn is_judged(report: &RollReport) -> bool {
+fn has_anything_to_judge(report: &RollReport) -> bool {
     report.direction == RollDirection::Forward && !report.list(RollPlace::is_migrated).is_empty()
 }

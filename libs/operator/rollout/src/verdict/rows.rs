@@ -79,11 +79,11 @@ impl ClusterTally {
     }
 }
 
-fn name_one(name: impl ToString) -> NameSample {
+fn sample_of_one(name: impl ToString) -> NameSample {
     NameSample::from_iter([name.to_string()])
 }
 
-fn count_times(count: u64) -> String {
+fn format_times(count: u64) -> String {
     if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }
 
@@ -112,6 +112,7 @@ impl ClientEvidence {
         rows.extend(self.list_frequent_errors());
         rows.extend(self.list_future_refusals(occasion, accepted));
         rows.retain(|row| row.things.count > 0 || row.subject == RowSubject::Other);
+
         for row in &mut rows {
             row.is_accepted =
                 !row.accept.is_empty() && row.accept.iter().all(|acceptance| accepted.includes(acceptance));
@@ -143,6 +144,7 @@ impl ClientEvidence {
                 all.entry(kind.clone()).or_default().brokers.push(*id);
             }
         }
+
         // Take the maximum instead of the sum, because a request that a broker has forwarded is counted by a controller
         // too.
         for (kind, tally) in at_brokers {
@@ -172,22 +174,23 @@ impl ClientEvidence {
         for (kind, errors) in self.sum_errors() {
             if let Some(new) = new_refusals.get(&kind) {
                 let detail = self.describe_refusal(new, &errors.name_places());
-                let row = RollCallRow::new(Harmed, RowSubject::Request, name_one(&kind), detail);
+                let row = RollCallRow::new(Harmed, RowSubject::Request, sample_of_one(&kind), detail);
                 rows.push(RollCallRow { accept: list_acceptances(Code::ClientsRefused, &kind, new), ..row });
             } else if let Some(detail) = self.describe_doubt(&kind, &errors) {
-                rows.push(RollCallRow::new(NotSeen, RowSubject::Request, name_one(&kind), detail));
+                rows.push(RollCallRow::new(NotSeen, RowSubject::Request, sample_of_one(&kind), detail));
             }
         }
         rows
     }
 
-    /// For errors that don't count as harm: why they may still have harmed a client, if they may.
+    /// Explains why errors that don't count as harm may still have harmed a client. Returns `None` if there is no such
+    /// doubt.
     fn describe_doubt(&self, kind: &str, errors: &ClusterTally) -> Option<String> {
         // Frequent errors have a row of their own.
         if self.brokers.values().any(|broker| broker.frequent.contains_key(kind)) {
             return None;
         }
-        let how_often = format!("{} at {}", count_times(errors.tally.count), errors.name_places());
+        let how_often = format!("{} at {}", format_times(errors.tally.count), errors.name_places());
         let doubt = match classify(kind) {
             ErrorClass::Refusal => {
                 return Some(format!(
@@ -208,7 +211,7 @@ impl ClientEvidence {
     }
 
     fn describe_refusal(&self, new: &KindTally, places: &str) -> String {
-        let mut text = format!("refused {} at {places}, to {}", count_times(new.count), describe_clients(new));
+        let mut text = format!("refused {} at {places}, to {}", format_times(new.count), describe_clients(new));
         if !new.listeners.is_empty() {
             text += &format!(", on listener {}", abbreviate_list(&new.listeners, NAMED_MAX, new.listeners.len()));
         }
@@ -236,6 +239,7 @@ impl ClientEvidence {
                 *sum += rate;
             }
         }
+
         let mut rows = Vec::new();
         for (kind, (brokers, rate)) in by_kind {
             // The rates are per second, and are shown per minute.
@@ -245,7 +249,7 @@ impl ClientEvidence {
             };
             let detail =
                 format!("keeps coming {:.0} times a minute at {}, and {before}", rate * 60.0, name_brokers(&brokers));
-            let row = RollCallRow::new(Harmed, RowSubject::Request, name_one(kind), detail);
+            let row = RollCallRow::new(Harmed, RowSubject::Request, sample_of_one(kind), detail);
             rows.push(RollCallRow { accept: vec![Acceptance::new(Code::ErrorFrequent, kind)], ..row });
         }
         rows
@@ -256,10 +260,10 @@ impl ClientEvidence {
         for (kind, requests) in self.sum_at_controllers(|counts| &counts.refused_by_kafka_4) {
             let detail = format!(
                 "Kafka 4 will refuse this after the hand-over. Our controllers have allowed it {}, to {}",
-                count_times(requests.tally.count),
+                format_times(requests.tally.count),
                 describe_clients(&requests.tally)
             );
-            let mut row = RollCallRow::new(Harmed, RowSubject::Request, name_one(&kind), detail);
+            let mut row = RollCallRow::new(Harmed, RowSubject::Request, sample_of_one(&kind), detail);
             if occasion == RollCallOccasion::Finalization || accepted.covers(Code::KafkaWillRefuse, &kind) {
                 row.accept = vec![Acceptance::new(Code::KafkaWillRefuse, &kind)];
             }

@@ -14,11 +14,12 @@ type SoftwareSet<'a> = BTreeSet<&'a ClientSoftware>;
 impl ClientEvidence {
     pub(super) fn judge_software(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
         let make_row = |answer, software: SoftwareSet<'_>, detail: &str| {
-            let names = software.iter().map(|one| self.name_software(one)).collect();
+            let names = software.iter().map(|software| self.name_software(software)).collect();
             RollCallRow::new(answer, RowSubject::Software, names, detail)
         };
         let logged_in = self.list_logged_in_software();
         let doubtful = self.list_doubtful_software();
+
         let mut served = SoftwareSet::new();
         let mut faulty = BTreeMap::<_, SoftwareSet<'_>>::new();
         for software in &logged_in {

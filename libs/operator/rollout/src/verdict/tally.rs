@@ -40,9 +40,10 @@ impl KindTally {
 
     /// This client's share of the known clients' refusals, from 0 to 1; `None` if it is not a known client.
     pub(super) fn find_share(&self, identity: &str) -> Option<f64> {
-        let (_, own) = self.clients.get(identity)?;
-        let all: u64 = self.clients.values().filter_map(|(_, count)| *count).sum();
-        Some(own.unwrap_or(all).max(1) as f64 / all.max(1) as f64)
+        let (_, client_count) = self.clients.get(identity)?;
+        let total: u64 = self.clients.values().filter_map(|(_, count)| *count).sum();
+        // If the client's own count is unknown, it may have had all the refusals.
+        Some(client_count.unwrap_or(total).max(1) as f64 / total.max(1) as f64)
     }
 
     /// Merges `other` into this tally. `join` combines two counts: `max` if both have counted the same events, and a
@@ -51,9 +52,9 @@ impl KindTally {
         self.count = join(self.count, other.count);
         self.listeners.extend(other.listeners.iter().cloned());
         for (identity, (client, count)) in &other.clients {
-            let (_, own) = self.clients.entry(identity.clone()).or_insert_with(|| (client.clone(), Some(0)));
-            *own = match (*own, *count) {
-                (Some(own), Some(count)) => Some(join(own, count)),
+            let (_, merged) = self.clients.entry(identity.clone()).or_insert_with(|| (client.clone(), Some(0)));
+            *merged = match (*merged, *count) {
+                (Some(so_far), Some(count)) => Some(join(so_far, count)),
                 _ => None,
             };
         }
@@ -83,18 +84,21 @@ impl ClientTally {
             if let Some(logins) = tally.errors.get_mut(FAILED_LOGIN) {
                 logins.listeners.clone_from(&counters.listeners_with_failed_logins);
             }
+
             // A connection only proves a login while no logins are failing, because a client that is refused also has
             // one for a moment.
             let are_logins_failing = counters.errors.get(FAILED_LOGIN).is_some_and(|logins| logins.minute_rate > 0.0);
             for (software, connections) in counters.connections.iter().filter(|(software, _)| software.is_named()) {
                 let has_any_login_failed = counters.listeners_with_failed_logins.contains(&software.listener);
-                if !has_any_login_failed || *connections > 0 && !are_logins_failing {
+                let is_login_proven = *connections > 0 && !are_logins_failing;
+                if !has_any_login_failed || is_login_proven {
                     tally.served.insert(software.clone());
                 } else {
                     tally.doubtful.insert(software.clone());
                 }
             }
         }
+
         for (kind, clients) in reading.log.iter().flat_map(|log| &log.refusals) {
             // Skip a denial that the metrics don't have, because an authorizer also logs some that never appear in a
             // response.

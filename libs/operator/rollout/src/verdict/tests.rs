@@ -12,7 +12,7 @@ use super::baseline::{BrokerBaseline, ClusterBaseline};
 use super::frequent::{READ_AGAIN_AFTER, SuspectErrors, find_suspects, keep_lasting};
 use super::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
 use super::tally::BrokerHistory;
-use super::wording::{format_row, refuse_unaccepted};
+use super::wording::{RollbackOption, format_row, refuse_unaccepted};
 use crate::port::{ClientCounters, ClientReading, ErrorCount, RefusalLog, RefusedClient};
 
 const DENIED: &str = "Produce.TOPIC_AUTHORIZATION_FAILED";
@@ -122,7 +122,7 @@ fn list_blockers(evidence: &ClientEvidence, occasion: RollCallOccasion, accepted
     let roll_call = evidence.take_roll_call(occasion, &accepted.parse().unwrap());
     let blocking = roll_call.rows.iter().filter(|it| it.is_blocking());
     let blockers = Vec::from_iter(blocking.flat_map(|it| &it.accept).map(ToString::to_string));
-    assert_eq!(refuse_unaccepted(&roll_call, true).is_ok(), blockers.is_empty());
+    assert_eq!(refuse_unaccepted(&roll_call, RollbackOption::Available).is_ok(), blockers.is_empty());
     blockers
 }
 
@@ -231,7 +231,7 @@ fn an_error_that_may_be_harmless_is_named_and_stops_nothing() {
         let evidence = gather(make_baseline(1, &quiet()), &[quiet().counted(kind, 3)]);
         let roll_call = evidence.take_roll_call(RollCallOccasion::Finalization, &AcceptedFindings::default());
         assert_eq!(list_names(&roll_call, ClientAnswer::NotSeen, RowSubject::Request), [kind]);
-        assert!(refuse_unaccepted(&roll_call, true).is_ok(), "{kind}");
+        assert!(refuse_unaccepted(&roll_call, RollbackOption::Available).is_ok(), "{kind}");
     }
 }
 

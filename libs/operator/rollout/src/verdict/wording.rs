@@ -9,6 +9,14 @@ const REASONS_MAX: usize = 10;
 /// How many names it shows for each of those rows.
 const NAMES_MAX: usize = 3;
 
+/// Whether an error message may advise a rollback.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RollbackOption {
+    Available,
+    /// The migration is finalized.
+    Gone,
+}
+
 /// The result in a few words. It never says that all is well, because some clients may not have been seen.
 pub(super) fn summarize(roll_call: &RollCall) -> &'static str {
     let harmed = Vec::from_iter(roll_call.rows.iter().filter(|row| row.answer == ClientAnswer::Harmed));
@@ -31,11 +39,12 @@ pub(super) fn format_row(row: &RollCallRow, names_max: usize) -> String {
 ///
 /// # Errors
 /// Blocked, with each row that must be accepted. Each gets its own flag, so that accepting one does not accept all.
-pub(super) fn refuse_unaccepted(roll_call: &RollCall, can_be_undone: bool) -> Result<(), Failure> {
+pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) -> Result<(), Failure> {
     let blocking = Vec::from_iter(roll_call.rows.iter().filter(|row| row.is_blocking()));
     if blocking.is_empty() {
         return Ok(());
     }
+
     let has_code = |code| blocking.iter().flat_map(|row| &row.accept).any(|acceptance| acceptance.code() == code);
     let is_refused = has_code(Code::ClientsRefused) || has_code(Code::ErrorFrequent);
     let what = if is_refused {
@@ -60,7 +69,7 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, can_be_undone: bool) -> Re
     if has_code(Code::ClientsUnknown) {
         failure = failure.next("let those brokers offer JMX: see CLIENTS_UNKNOWN in docs/guides/troubleshooting.md");
     }
-    if is_refused && can_be_undone {
+    if is_refused && rollback == RollbackOption::Available {
         failure = failure.next_by(OperatorAction::RollBack, "to have them served again at once, go back");
     }
     for row in blocking.iter().take(REASONS_MAX) {

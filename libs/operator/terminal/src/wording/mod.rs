@@ -3,7 +3,6 @@
 mod comparison;
 mod duration;
 mod failure;
-
 mod remedy;
 mod status;
 

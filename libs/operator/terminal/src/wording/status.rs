@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use control_protocol::{
-    HeldBackReport, IgnoredRequestReport, NOT_RUNNING, QuorumReport, SILENT_MS, ServedReport, StatusReport,
+    HeldBackReport, IgnoredRequestReport, MemberReport, NOT_RUNNING, QuorumReport, SILENT_MS, ServedReport,
+    StatusReport,
 };
 use migration::DriverState;
 
@@ -153,7 +154,9 @@ fn describe_brokers(status: &StatusReport) -> Vec<String> {
         }
     }
 
-    lines.extend(status.served.iter().flatten().flat_map(ServedReport::list_obstacles).map(|lack| format!("  {lack}")));
+    lines.extend(
+        status.served.iter().flatten().flat_map(ServedReport::list_obstacles).map(|obstacle| format!("  {obstacle}")),
+    );
     for broker in &status.unready {
         lines.extend(broker.reasons.iter().map(|reason| format!("  broker {} {reason}", broker.id)));
         lines.extend(broker.warnings.iter().map(|warning| format!("  WARNING: broker {} {warning}", broker.id)));
@@ -221,29 +224,29 @@ fn describe_quorum(quorum: &QuorumReport) -> Vec<String> {
     };
     let mut lines =
         vec![format!("quorum: {leader}{}", if quorum.majority { "" } else { "; NO MAJORITY can be reached" })];
-    lines.extend(quorum.members.iter().map(|member| {
-        let voter = if member.voter { "" } else { ", does not vote" };
-        let state = match (member.end_offset, member.lag_records, member.silent_ms) {
-            (Some(end), Some(0), _) => format!("log ends at {end}"),
-            (Some(end), Some(lag), _) => format!("log ends at {end}, {lag} records behind"),
-            (_, _, Some(silent @ ..SILENT_MS)) => {
-                format!("heard from {silent} ms ago, but has not reported where its log ends")
-            }
-            (_, _, Some(silent)) => format!("SILENT for {} s", silent / 1000),
-            _ => "was never heard from".to_owned(),
-        };
-        format!("  controller {} at {}: {state}{voter}", member.id, member.address)
-    }));
+    lines.extend(quorum.members.iter().map(describe_member));
     lines
+}
+
+fn describe_member(member: &MemberReport) -> String {
+    let voter = if member.voter { "" } else { ", does not vote" };
+    let state = match (member.end_offset, member.lag_records, member.silent_ms) {
+        (Some(end), Some(0), _) => format!("log ends at {end}"),
+        (Some(end), Some(lag), _) => format!("log ends at {end}, {lag} records behind"),
+        (_, _, Some(silent @ ..SILENT_MS)) => {
+            format!("heard from {silent} ms ago, but has not reported where its log ends")
+        }
+        (_, _, Some(silent)) => format!("SILENT for {} s", silent / 1000),
+        _ => "was never heard from".to_owned(),
+    };
+    format!("  controller {} at {}: {state}{voter}", member.id, member.address)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
-    use control_protocol::{
-        BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, MemberReport, UnreadyReport,
-    };
+    use control_protocol::{BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, UnreadyReport};
 
     use metadata_core::record::ZkMigrationState;
 

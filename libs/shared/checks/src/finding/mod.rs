@@ -66,11 +66,9 @@ impl Finding {
     /// The cause and the remedy on one line. Semicolons become commas, because lists of reasons are split at
     /// semicolons.
     pub fn sentence(&self) -> String {
-        let words: Vec<_> = [self.cause.as_str(), &self.remedy]
-            .iter()
-            .map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "))
-            .collect();
-        words.join(": ").trim_end_matches(": ").replace("; ", ", ")
+        let on_one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let sentence = format!("{}: {}", on_one_line(&self.cause), on_one_line(&self.remedy));
+        sentence.trim_end_matches(": ").replace("; ", ", ")
     }
 
     /// A finding whose texts have several lines. The caller must have escaped what they quote.

@@ -17,9 +17,14 @@ pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
     let groups = group_findings(found);
     let failure = Failure::blocked(what)
         .whys(groups.iter().map(|group| format!("{}: {}", group.describe_subjects(), group.cause)));
-    let failure = failure.with_codes(found.iter().map(Finding::format_code));
+    let mut failure = failure.with_codes(found.iter().map(Finding::format_code));
+
     // One remedy may fix several causes.
     let mut listed = BTreeSet::new();
-    let remedies = groups.iter().map(|group| group.remedy).filter(|remedy| listed.insert(*remedy));
-    Err(remedies.fold(failure, Failure::next))
+    for group in &groups {
+        if listed.insert(group.remedy) {
+            failure = failure.next(group.remedy);
+        }
+    }
+    Err(failure)
 }

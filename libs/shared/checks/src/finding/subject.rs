@@ -53,12 +53,12 @@ impl FindingSubject {
     pub fn name_thing(&self) -> String {
         match self {
             Self::Broker { id, .. } => id.to_string(),
-            other => other.bare().to_owned(),
+            other => other.bare_name().to_owned(),
         }
     }
 
     /// The name without the word for its kind.
-    fn bare(&self) -> &str {
+    fn bare_name(&self) -> &str {
         match self {
             Self::Broker { name, .. }
             | Self::Topic(name)
@@ -74,7 +74,7 @@ impl fmt::Display for FindingSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic {name}"),
-            other => f.write_str(other.bare()),
+            other => f.write_str(other.bare_name()),
         }
     }
 }
@@ -97,23 +97,24 @@ pub fn summarize_subjects(subjects: &BTreeSet<&FindingSubject>) -> String {
     if subjects.len() <= IN_FULL_MAX {
         return subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     }
+
     let ids: BTreeSet<i32> = subjects
         .iter()
         .filter_map(|subject| if let FindingSubject::Broker { id, .. } = subject { Some(id.0) } else { None })
         .collect();
     let plural = subjects.first().map_or("", |subject| subject.plural());
     if ids.is_empty() {
-        let first: Vec<_> = subjects.iter().take(IN_FULL_MAX).map(|subject| subject.bare()).collect();
+        let first: Vec<_> = subjects.iter().take(IN_FULL_MAX).map(|subject| subject.bare_name()).collect();
         return format!("{} {plural} ({}, ..)", subjects.len(), first.join(", "));
     }
     match ids.len() {
-        1 => format!("broker {}", ranges(&ids)),
-        count => format!("{count} {plural} ({})", ranges(&ids)),
+        1 => format!("broker {}", format_ranges(&ids)),
+        count => format!("{count} {plural} ({})", format_ranges(&ids)),
     }
 }
 
-/// For example "1-4, 7, 9".
-fn ranges(ids: &BTreeSet<i32>) -> String {
+/// Lists the ids, and writes consecutive ones as a range, for example "1-4, 7, 9".
+fn format_ranges(ids: &BTreeSet<i32>) -> String {
     let mut ranges: Vec<(i32, i32)> = Vec::new();
     for &id in ids {
         match ranges.last_mut() {

@@ -66,6 +66,10 @@ pub(super) fn unconvertible_settings(facts: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn unsupported_directories(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let version = controllers.metadata_version;
+    if version.supports_directories() {
+        return Vec::new();
+    }
+
     let finding = |file: &BrokerFile| {
         let cause = format!("several log.dirs, which metadata version {version} does not support");
         let remedy = format!(
@@ -74,8 +78,7 @@ pub(super) fn unsupported_directories(ClusterFacts { brokers, controllers, .. }:
         );
         Finding::new(Code::MetadataVersion, file.subject(), cause, remedy)
     };
-    let is_unsupported = |file: &&BrokerFile| file.config.log_dirs().len() > 1 && !version.supports_directories();
-    brokers.files.iter().filter(is_unsupported).map(finding).collect()
+    brokers.files.iter().filter(|file| file.config.log_dirs().len() > 1).map(finding).collect()
 }
 
 /// Reports how the brokers' session timeout changes. In KRaft mode the controllers decide how long a broker may be

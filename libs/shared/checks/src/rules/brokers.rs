@@ -16,19 +16,28 @@ use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 /// If neither the controllers nor any broker's settings say which listener is the inter-broker one, this checks the
 /// listeners that the controllers' file names, and a broker's listener if it has only one.
 pub(super) fn registered_protocol_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
-    let is_relayed = |name: &String, is_only: bool| match &controllers.inter_broker_listener {
-        _ if controllers.procedure != MigrationProcedure::OneRestart => false,
-        _ if !controllers.relays.is_empty() => controllers.relays.contains_key(name),
-        Some(chosen) => chosen == name,
-        None if !brokers.settings.is_empty() => false,
-        None => is_only || controllers.file.protocol_of(name).is_some(),
+    if controllers.procedure != MigrationProcedure::OneRestart {
+        return Vec::new();
+    }
+    let is_relayed = |name: &String, is_only_listener: bool| {
+        if !controllers.relays.is_empty() {
+            return controllers.relays.contains_key(name);
+        }
+        if let Some(inter_broker) = &controllers.inter_broker_listener {
+            return inter_broker == name;
+        }
+        brokers.settings.is_empty() && (is_only_listener || controllers.file.protocol_of(name).is_some())
     };
+
     let mut found = Vec::new();
     for (id, listeners) in &brokers.listeners {
-        let relayed = listeners.iter().filter(|(name, _)| is_relayed(name, listeners.len() == 1));
-        let faults =
-            relayed.filter_map(|(name, theirs)| other_protocol_at(name, controllers.protocol_at(name), *theirs));
-        found.extend(faults.map(|(cause, remedy)| Finding::new(Code::ListenerMismatch, *id, cause, remedy)));
+        for (name, theirs) in listeners {
+            if is_relayed(name, listeners.len() == 1)
+                && let Some((cause, remedy)) = other_protocol_at(name, controllers.protocol_at(name), *theirs)
+            {
+                found.push(Finding::new(Code::ListenerMismatch, *id, cause, remedy));
+            }
+        }
     }
     found
 }
@@ -36,35 +45,33 @@ pub(super) fn registered_protocol_mismatches(ClusterFacts { controllers, brokers
 pub(super) fn unknown_settings(ClusterFacts { brokers, controllers, machines, .. }: &ClusterFacts) -> Vec<Finding> {
     let remedy =
         "allow their user DescribeConfigs on the cluster with kafka-acls.sh, or name it in the brokers' super.users";
-    let denied = brokers.denied.iter().map(|(id, words)| {
-        Finding::new(Code::DescribeDenied, *id, format!("it refuses DescribeConfigs: {words}"), remedy)
-    });
+    let mut found = Vec::new();
+    for (id, message) in &brokers.denied {
+        found.push(Finding::new(Code::DescribeDenied, *id, format!("it refuses DescribeConfigs: {message}"), remedy));
+    }
+
     // If the machines were read, the query used the controllers' real login, so a failure counts even if the broker's
     // file is known. It is less serious if some brokers did answer, because the others may only be slow, or unreachable
     // from the operator's machine.
     let was_login_tried = !machines.is_empty() && controllers.missing_files.is_empty();
     let are_all_silent = brokers.query_failures.len() == brokers.running.len();
     let code_after_login = if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked };
-    let silent = brokers.query_failures.iter().filter_map(|(id, why)| match (was_login_tried, brokers.file_of(*id)) {
-        (true, _) => Some(Finding::new(
-            code_after_login,
-            *id,
-            format!("it can't be queried with the controllers' client settings ({why})"),
-            "check zk2kraft.client.* in secrets/controllers.properties and zk2kraft.toml, and that this machine reaches the brokers",
-        )),
-        (false, Some(_)) => None,
-        (false, None) => Some(Finding::new(
-            Code::BrokerNotAsked,
-            *id,
-            format!("its settings are unknown, so they can't be compared with the controllers' ({why})"),
-            format!(
+    for (id, why) in &brokers.query_failures {
+        if was_login_tried {
+            let cause = format!("it can't be queried with the controllers' client settings ({why})");
+            let remedy = "check zk2kraft.client.* in secrets/controllers.properties and zk2kraft.toml, and that this machine reaches the brokers";
+            found.push(Finding::new(code_after_login, *id, cause, remedy));
+        } else if brokers.file_of(*id).is_none() {
+            let cause = format!("its settings are unknown, so they can't be compared with the controllers' ({why})");
+            let remedy = format!(
                 "if it wants a login, run `zk2kraft init` first. Otherwise see whether it hangs, and check the firewalls, and {} and {}* in the controllers' file",
                 keys::INTER_BROKER_LISTENER,
                 keys::CLIENT_PREFIX
-            ),
-        )),
-    });
-    denied.chain(silent).collect()
+            );
+            found.push(Finding::new(Code::BrokerNotAsked, *id, cause, remedy));
+        }
+    }
+    found
 }
 
 pub(super) fn unreachable_listeners(facts: &ClusterFacts) -> Vec<Finding> {

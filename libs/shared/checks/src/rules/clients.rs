@@ -47,12 +47,14 @@ const RATE_AFTER_A_DAY: f64 = 1e-45;
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
 
 pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
-    let counted: Vec<_> = counts_of(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
-    let Some(shortest) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
-    let period = describe_period(shortest);
+    let counted: Vec<_> =
+        list_request_counts(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
+    let Some(shortest_uptime) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
+    let period = describe_period(shortest_uptime);
     let subject = || FindingSubject::Other("the clients".to_owned());
-    let mut recent = list_refused(&counted, true);
-    let earlier = list_refused(&counted, false);
+
+    let mut recent = list_refused(&counted, LastUse::WithinADay);
+    let earlier = list_refused(&counted, LastUse::Earlier);
     let none_is_refused = recent.is_empty() && earlier.is_empty();
     recent.retain(|(request, _)| !facts.accepted.covers(Code::OldClients, request));
     let join = |all: &[(&str, String)]| String::from_iter(all.iter().map(|(_, line)| line.as_str()));
@@ -121,7 +123,7 @@ pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
         "give it the variable JMX_PORT, which takes a restart, or look at its metrics yourself as docs/guides/troubleshooting.md shows; {GO_TO_3_9}"
     );
     let mut found = Vec::new();
-    for (id, counts) in counts_of(facts) {
+    for (id, counts) in list_request_counts(facts) {
         if let Err(missing) = counts {
             let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {missing}");
             found.push(Finding::new(Code::ClientsUnknown, id, cause, &remedy));
@@ -144,21 +146,32 @@ pub(super) fn report_unread_counts(subject: FindingSubject, facts: &ClusterFacts
 }
 
 /// The request counts of each broker, or why they are missing. There are none unless the target is Kafka 4.
-fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, MissingFact>)> {
+fn list_request_counts(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, MissingFact>)> {
     let machines = if facts.controllers.target == TargetRelease::Kafka4 { facts.machines.as_slice() } else { &[] };
     machines.iter().filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
 
-/// The request's name and a line of text for each API version that Kafka 4 refuses. If `is_recent` is true, these are
-/// the versions that were used within the last day. Otherwise they are those that were used only earlier.
-fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) -> Vec<(&'a str, String)> {
+/// When a broker last got a request of some version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastUse {
+    WithinADay,
+    Earlier,
+}
+
+impl LastUse {
+    /// A rate of 0 counts as recent, because a broker reports that for the first seconds after the first request.
+    fn of_rate(rate: f64) -> Self {
+        if rate > 0.0 && rate < RATE_AFTER_A_DAY { Self::Earlier } else { Self::WithinADay }
+    }
+}
+
+/// The request's name and a line of text for each API version that Kafka 4 refuses, and whose last use was as given.
+fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], last_use: LastUse) -> Vec<(&'a str, String)> {
     let mut all = BTreeMap::<_, (u64, BTreeSet<_>, BTreeSet<_>)>::new();
     for (id, counts) in counted {
         for ((request, version), RequestCount { count, rate, software }) in &counts.by_version {
             let is_refused = OLDEST_VERSIONS.iter().any(|(name, oldest)| name == request && version < oldest);
-            let is_idle_for_a_day = *rate > 0.0 && *rate < RATE_AFTER_A_DAY;
-            let is_in_period = if is_recent { !is_idle_for_a_day } else { is_idle_for_a_day };
-            if is_refused && is_in_period {
+            if is_refused && LastUse::of_rate(*rate) == last_use {
                 let (sum, brokers, senders) = all.entry((request.as_str(), version)).or_default();
                 *sum = sum.saturating_add(*count);
                 brokers.insert(id);
@@ -166,6 +179,7 @@ fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) ->
             }
         }
     }
+
     let mut lines = Vec::new();
     for ((request, version), (sum, brokers, senders)) in all {
         let place = match Vec::from_iter(brokers).as_slice() {
@@ -181,11 +195,16 @@ fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) ->
 }
 
 fn describe_period(period: Duration) -> String {
-    match period.as_secs() / 60 {
-        0 => "less than a minute".to_owned(),
-        minutes @ ..120 => format!("{minutes} min"),
-        minutes @ ..2880 => format!("{} h", minutes / 60),
-        minutes => format!("{} days", minutes / 1440),
+    let minutes = period.as_secs() / 60;
+    let hours = minutes / 60;
+    if minutes == 0 {
+        "less than a minute".to_owned()
+    } else if hours < 2 {
+        format!("{minutes} min")
+    } else if hours < 48 {
+        format!("{hours} h")
+    } else {
+        format!("{} days", hours / 24)
     }
 }
 

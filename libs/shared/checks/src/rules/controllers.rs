@@ -18,16 +18,8 @@ pub(super) fn taken_ids(facts: &ClusterFacts) -> Vec<Finding> {
     let with_replicas = facts.image.iter().flat_map(|image| image.topics().tally().brokers());
     let brokers = alive.chain(facts.zookeeper.registrations.keys().copied()).chain(with_replicas);
     let taken = brokers.filter(|id| facts.controllers.ids.contains(id));
-    taken
-        .map(|id| {
-            Finding::new(
-                Code::NodeIdTaken,
-                id,
-                "its id is also the node.id of a controller",
-                "choose a node.id that no broker has",
-            )
-        })
-        .collect()
+    let cause = "its id is also the node.id of a controller";
+    taken.map(|id| Finding::new(Code::NodeIdTaken, id, cause, "choose a node.id that no broker has")).collect()
 }
 
 pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
@@ -54,6 +46,7 @@ pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
     if !is_in_clear(controllers.file.protocol_of(own_listener)) || controllers.kerberos.contains_key(own_listener) {
         return Vec::new();
     }
+
     let sends_password = |broker: &BrokerSettings| {
         is_in_clear(broker.protocol_of(&broker.inter_broker_listener()))
             && matches!(broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER))
@@ -64,14 +57,16 @@ pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
     let cause =
         "brokers and controllers would send the passwords of super users to it in clear text, also after the migration";
     let remedy = "give it TLS. `zk2kraft init` does so in a new zk2kraft.toml, and `compose` if the brokers have TLS between them";
-    vec![Finding::new(Code::PasswordInClear, listener(own_listener), cause, remedy).accepted_for([own_listener])]
+    vec![
+        Finding::new(Code::PasswordInClear, listener_subject(own_listener), cause, remedy).accepted_for([own_listener]),
+    ]
 }
 
 fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
     controllers.protocol_at(listener).sasl || controllers.file.has_mtls_at(listener)
 }
 
-fn listener(name: &str) -> FindingSubject {
+fn listener_subject(name: &str) -> FindingSubject {
     FindingSubject::Other(format!("listener {name}"))
 }
 
@@ -83,10 +78,12 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     if controllers.procedure != MigrationProcedure::OneRestart {
         return Vec::new();
     }
+
     let first_broker = facts.brokers.known_settings().next().map(|(_, _, settings)| settings.inter_broker_listener());
     let Some(inter_broker) = controllers.inter_broker_listener.clone().or(first_broker) else {
         return Vec::new();
     };
+
     let is_open = match controllers.file.protocol_of(own_listener) {
         None => has_login(controllers, &inter_broker) || controllers.protocol_at(&inter_broker).tls,
         Some(chosen) if chosen.tls && !chosen.sasl => {
@@ -106,13 +103,16 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
         "give it SASL in listener.security.protocol.map, as in docs/tutorial.md, or SSL and ssl.client.auth=required; or, if only \
          brokers and controllers can reach that port, write {own_listener}:PLAINTEXT there"
     );
-    vec![Finding::new(Code::ControllerListenerOpen, listener(own_listener), cause, remedy)]
+    vec![Finding::new(Code::ControllerListenerOpen, listener_subject(own_listener), cause, remedy)]
 }
 
 /// Finds a Raft port without TLS although the controllers' listener requires a login. That login protects nothing while
 /// any client can pose as a controller.
 pub(super) fn open_quorum(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
-    let is_protected = has_login(controllers, &controllers.own_listener);
+    if !has_login(controllers, &controllers.own_listener) {
+        return Vec::new();
+    }
+
     let cause = "brokers must log in at the controllers, but any client that reaches this port could read the log, and pose as a controller";
     let remedy = format!(
         "set {} and {}; or, if only the controllers can reach that port, set {}=PLAINTEXT",
@@ -120,20 +120,20 @@ pub(super) fn open_quorum(ClusterFacts { controllers, .. }: &ClusterFacts) -> Ve
         keys::PEER_TRUSTSTORE,
         keys::PEER_PROTOCOL
     );
-    let open = controllers.unprotected_peer_addresses.iter().filter(|address| is_protected && !is_loopback(address));
+    let open = controllers.unprotected_peer_addresses.iter().filter(|address| !is_loopback(address));
     open.map(|address| Finding::new(Code::QuorumOpen, FindingSubject::Other(address.clone()), cause, &remedy)).collect()
 }
 
-/// The names of the relays for which `is_meant` holds with the settings of at least one broker.
+/// The names of the relays for which `is_selected` holds with the settings of at least one broker.
 fn relays_where(
     facts: &ClusterFacts,
-    is_meant: impl Fn(&BrokerSettings, &str) -> bool,
+    is_selected: impl Fn(&BrokerSettings, &str) -> bool,
 ) -> impl Iterator<Item = &String> {
     facts
         .controllers
         .relays
         .keys()
-        .filter(move |name| facts.brokers.known_settings().any(|(_, _, broker)| is_meant(&broker, name)))
+        .filter(move |name| facts.brokers.known_settings().any(|(_, _, broker)| is_selected(&broker, name)))
 }
 
 /// Whether other machines may reach a relay, because it is not bound only to loopback addresses. A host that can't be
@@ -163,7 +163,7 @@ pub(super) fn exposed_relays(facts: &ClusterFacts) -> Vec<Finding> {
             "remove {} from the controllers' file, or {name} from brokers.listeners in zk2kraft.toml",
             keys::relay(name)
         );
-        Finding::new(Code::RelayExposed, listener(name), cause, remedy)
+        Finding::new(Code::RelayExposed, listener_subject(name), cause, remedy)
     };
     let is_exposed =
         |broker: &BrokerSettings, name: &str| broker.is_on_loopback(name) && is_reachable(&facts.controllers, name);
@@ -197,7 +197,7 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
             keys::RELAY_PREFIX,
             keys::FIREWALLED_LISTENERS
         );
-        Finding::new(Code::RelayExposed, listener(name), cause, remedy)
+        Finding::new(Code::RelayExposed, listener_subject(name), cause, remedy)
     };
     relays_where(facts, is_joined).filter(|name| !controllers.firewalled.contains(*name)).map(finding).collect()
 }
@@ -215,7 +215,7 @@ pub(super) fn open_relays(facts: &ClusterFacts) -> Vec<Finding> {
         keys::FIREWALLED_LISTENERS
     );
     let open = relays_where(facts, is_open).filter(|name| !facts.controllers.firewalled.contains(*name));
-    open.map(|name| Finding::new(Code::RelayOpen, listener(name), cause, &remedy)).collect()
+    open.map(|name| Finding::new(Code::RelayOpen, listener_subject(name), cause, &remedy)).collect()
 }
 
 /// Finds relays that lack the address translation that the brokers have at that listener. Brokers direct their clients
@@ -228,7 +228,7 @@ pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
             "unless they can, give the controllers such addresses too: {name} under [controllers.addresses] in zk2kraft.toml, as in \
              docs/reference/cli/init.md"
         );
-        Finding::new(Code::RelayUntranslated, listener(name), cause, remedy)
+        Finding::new(Code::RelayUntranslated, listener_subject(name), cause, remedy)
     };
     let translated = relays_where(facts, |broker, name| broker.translated_address(name).is_some());
     translated.filter(|name| !facts.controllers.translated_relays.contains(*name)).map(finding).collect()
@@ -237,21 +237,22 @@ pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
 /// Finds a voter's host that is missing from the certificate of the controllers' listener. Our controllers don't
 /// connect to each other at that listener, so the fault would only show after the hand-over.
 pub(super) fn uncertified_host(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
-    let own = &controllers.own_listener;
+    let own_listener = &controllers.own_listener;
     let finding = |host| {
         let cause = format!(
             "its certificate does not name {host}, so Kafka's controllers would refuse each other, and elect no leader"
         );
         let remedy = format!(
             "use one with that name; or, if your brokers don't verify names either, set {}= in the controllers' file",
-            key_at(own, VERIFY_HOST)
+            key_at(own_listener, VERIFY_HOST)
         );
-        Finding::new(Code::ControllerCertificate, listener(own), cause, remedy)
+        Finding::new(Code::ControllerCertificate, listener_subject(own_listener), cause, remedy)
     };
     controllers.uncertified_host.iter().map(finding).collect()
 }
 
-/// Brokers don't authorize the requests that they forward; the controller does (KIP-801).
+/// Finds controllers without an authorizer in a cluster that has ACLs. They need one, because brokers don't authorize
+/// the requests that they forward (KIP-801).
 pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(resource) = &facts.zookeeper.guarded_resource else { return Vec::new() };
     if facts.controllers.names_authorizer {
@@ -267,29 +268,34 @@ pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
 /// `super.users`, because Kafka's controllers read them only once there is a leader. Restarted brokers get the same
 /// principal, unless the listener has another super user.
 pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
-    let own = &controllers.own_listener;
+    let own_listener = &controllers.own_listener;
     let (cause, remedy) = match (&controllers.principal, &controllers.super_users) {
         (Some(Err(reason)), _) => (reason.to_string(), "correct that in the controllers' file".to_owned()),
         (Some(Ok(principal)), Some(super_users)) if !super_users.contains(principal) => (
             format!(
                 "Kafka's controllers are {principal} to each other there, and so may brokers be, but that is not among the super.users"
             ),
-            match has_login(controllers, own) {
-                true => format!("add {principal} to super.users in the controllers' file"),
-                // Adding the principal is not offered here, because every client at a relay without a login would
-                // become a super user.
-                false if controllers.procedure == MigrationProcedure::OneRestart => {
-                    "have brokers and controllers log in there, as `zk2kraft init` arranges it".to_owned()
-                }
-                false => format!(
-                    "have brokers and controllers log in there, as in docs/tutorial.md; or, if no other machine can reach that port, \
-                     add {principal} to super.users in the controllers' file"
-                ),
-            },
+            advise_on_super_user(controllers, principal),
         ),
         _ => return Vec::new(),
     };
-    vec![Finding::new(Code::ControllerNotSuperUser, listener(own), cause, remedy)]
+    vec![Finding::new(Code::ControllerNotSuperUser, listener_subject(own_listener), cause, remedy)]
+}
+
+/// The remedy if `principal`, which Kafka's controllers have among themselves, is not a super user.
+fn advise_on_super_user(controllers: &ControllerFacts, principal: &KafkaPrincipal) -> String {
+    if has_login(controllers, &controllers.own_listener) {
+        return format!("add {principal} to super.users in the controllers' file");
+    }
+    // Adding the principal is not offered here, because every client at a relay without a login would become a super
+    // user.
+    if controllers.procedure == MigrationProcedure::OneRestart {
+        return "have brokers and controllers log in there, as `zk2kraft init` arranges it".to_owned();
+    }
+    format!(
+        "have brokers and controllers log in there, as in docs/tutorial.md; or, if no other machine can reach that port, \
+         add {principal} to super.users in the controllers' file"
+    )
 }
 
 /// Finds listeners at which clients without a login would become super users, because only the controllers have
@@ -319,7 +325,7 @@ pub(super) fn anonymous_super_user(ClusterFacts { controllers, brokers, .. }: &C
          or, if the brokers have it, name a copy of a broker's file in {}",
         keys::BROKER_FILE
     );
-    open.iter().map(|name| Finding::new(Code::AnonymousSuperUser, listener(name), &cause, &remedy)).collect()
+    open.iter().map(|name| Finding::new(Code::AnonymousSuperUser, listener_subject(name), &cause, &remedy)).collect()
 }
 
 /// Reports keytabs that can't decrypt a ticket. Without this check a standby controller would see its first ticket at a
@@ -329,7 +335,7 @@ pub(super) fn refused_keytabs(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |(name, why): (&String, &String)| {
         Finding::new(
             Code::BrokerLogin,
-            listener(name),
+            listener_subject(name),
             format!("the Kerberos tickets of its clients would be refused: {why}"),
             remedy,
         )
@@ -389,7 +395,7 @@ mod tests {
 
     #[test]
     fn a_password_goes_in_clear_text_only_if_the_brokers_send_theirs_so() {
-        for (own, between, mechanism, is_refused) in [
+        for (own_listener, between, mechanism, is_refused) in [
             ("SASL_PLAINTEXT", "SASL_PLAINTEXT", "SCRAM-SHA-512", true),
             ("SASL_PLAINTEXT", "SASL_SSL", "PLAIN", true),
             ("SASL_PLAINTEXT", "PLAINTEXT", "GSSAPI", true),
@@ -397,10 +403,14 @@ mod tests {
             ("SASL_SSL", "SASL_PLAINTEXT", "SCRAM-SHA-512", false),
             ("PLAINTEXT", "PLAINTEXT", "GSSAPI", false),
         ] {
-            let mut facts = with_file(&format!("CONTROLLER:{own}"), &[]);
+            let mut facts = with_file(&format!("CONTROLLER:{own_listener}"), &[]);
             let settings = BrokerSettings::of([("security.inter.broker.protocol", between), (MECHANISM, mechanism)]);
             facts.brokers.settings.insert(NodeId(1), settings);
-            assert_eq!(password_in_clear(&facts).len(), usize::from(is_refused), "{own}, {between}, {mechanism}");
+            assert_eq!(
+                password_in_clear(&facts).len(),
+                usize::from(is_refused),
+                "{own_listener}, {between}, {mechanism}"
+            );
         }
     }
 

@@ -19,7 +19,7 @@ const FREE_MIB_MIN: u64 = 1024;
 /// What Java needs beside its heap.
 const JAVA_OVERHEAD_MIB: u64 = 256;
 
-/// Releases with faults that hit a cluster which comes from ZooKeeper, or its older clients.
+/// Releases with known bugs that affect clusters migrated from ZooKeeper, or their older clients. Each has the cause.
 const FAULTY_RELEASES: [(&[&str], &str); 2] = [
     (
         &["4.0.0"],
@@ -31,7 +31,7 @@ const FAULTY_RELEASES: [(&[&str], &str); 2] = [
     ),
 ];
 
-fn subject(machine: &MachineFacts) -> FindingSubject {
+fn machine_subject(machine: &MachineFacts) -> FindingSubject {
     match machine.broker {
         Some(id) => FindingSubject::of_broker(id, format!("broker {id} ({})", machine.host)),
         None => FindingSubject::Other(format!("machine {}", machine.host)),
@@ -39,7 +39,7 @@ fn subject(machine: &MachineFacts) -> FindingSubject {
 }
 
 /// The code, the cause and the remedy for a fault. `None` for a closed port, which [`closed_ports`] reports.
-fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
+fn explain_fault(fault: &MachineFault) -> Option<(Code, String, String)> {
     let unfit = |cause: String, remedy: &str| (Code::MachineUnfit, cause, remedy.to_owned());
     let explanation = match fault {
         MachineFault::Unusable { cause, remedy } => unfit(cause.clone(), remedy),
@@ -141,6 +141,7 @@ fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
                 machines.push(machine);
             }
         }
+
         let mut addresses_by_hosts = BTreeMap::<BTreeSet<&str>, Vec<&str>>::new();
         for (address, hosts) in hosts_by_address {
             addresses_by_hosts.entry(hosts).or_default().push(address);
@@ -150,27 +151,33 @@ fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
             let from = format!(" from {}", Vec::from_iter(hosts.iter().copied()).join(", "));
             parts.push(format!("{}{}", closed.join(", "), if addresses_by_hosts.len() > 1 { &from } else { "" }));
         }
+
         let cause = format!("it can't connect to {}", parts.join("; to "));
         let remedy = "check those names there, and the firewalls";
         findings.extend(
-            machines.into_iter().map(|machine| Finding::new(Code::PortClosed, subject(machine), &cause, remedy)),
+            machines
+                .into_iter()
+                .map(|machine| Finding::new(Code::PortClosed, machine_subject(machine), &cause, remedy)),
         );
     }
     findings
 }
 
 pub(super) fn faults(facts: &ClusterFacts) -> Vec<Finding> {
-    let of_machine = |machine: &MachineFacts| {
-        let findings = machine.faults.iter().filter_map(explain);
-        findings.map(|(code, cause, remedy)| Finding::new(code, subject(machine), cause, remedy)).collect::<Vec<_>>()
-    };
-    facts.machines.iter().flat_map(of_machine).chain(closed_ports(facts)).collect()
+    let mut found = Vec::new();
+    for machine in &facts.machines {
+        for (code, cause, remedy) in machine.faults.iter().filter_map(explain_fault) {
+            found.push(Finding::new(code, machine_subject(machine), cause, remedy));
+        }
+    }
+    found.extend(closed_ports(facts));
+    found
 }
 
 pub(super) fn full_disks(facts: &ClusterFacts) -> Vec<Finding> {
     let full = facts.machines.iter().filter(|machine| machine.free_mib.is_some_and(|free| free < FREE_MIB_MIN));
     let cause = format!("less than {FREE_MIB_MIN} MiB are free where the metadata log will be");
-    full.map(|machine| Finding::new(Code::MachineUnfit, subject(machine), &cause, "make room there")).collect()
+    full.map(|machine| Finding::new(Code::MachineUnfit, machine_subject(machine), &cause, "make room there")).collect()
 }
 
 pub(super) fn scarce_memory(facts: &ClusterFacts) -> Vec<Finding> {
@@ -181,7 +188,7 @@ pub(super) fn scarce_memory(facts: &ClusterFacts) -> Vec<Finding> {
     let cause = format!("less than {needed} MiB of memory are available for Kafka's controller");
     small
         .map(|machine| {
-            Finding::new(Code::MachineUnfit, subject(machine), &cause, "add memory, or choose another machine")
+            Finding::new(Code::MachineUnfit, machine_subject(machine), &cause, "add memory, or choose another machine")
         })
         .collect()
 }
@@ -192,7 +199,7 @@ pub(super) fn skewed_clocks(facts: &ClusterFacts) -> Vec<Finding> {
     let cause = format!("its clock and that of this machine differ by more than {SKEW_MAX_SECONDS} s");
     skewed
         .map(|machine| {
-            Finding::new(Code::ClockSkew, subject(machine), &cause, "synchronize them, for example with NTP")
+            Finding::new(Code::ClockSkew, machine_subject(machine), &cause, "synchronize them, for example with NTP")
         })
         .collect()
 }
@@ -217,7 +224,7 @@ pub(super) fn mismatched_releases(facts: &ClusterFacts) -> Vec<Finding> {
             _ => "unpack the same release on every machine: 3.9, or any 4.x".to_owned(),
         };
         let cause = format!("the folder of the new release has Kafka {}", minor_release(machine)?);
-        Some(Finding::new(Code::MachineUnfit, subject(machine), cause, remedy))
+        Some(Finding::new(Code::MachineUnfit, machine_subject(machine), cause, remedy))
     };
     facts.machines.iter().filter_map(finding).collect()
 }
@@ -236,18 +243,14 @@ pub(super) fn unfit_releases(facts: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn faulty_releases(facts: &ClusterFacts) -> Vec<Finding> {
     let releases: BTreeSet<_> = facts.machines.iter().filter_map(|machine| machine.release.as_deref()).collect();
-    let faults = FAULTY_RELEASES.iter().flat_map(|(faulty, cause)| {
-        releases.iter().filter(|release| faulty.contains(release)).map(move |release| (release, cause))
-    });
-    let finding = |(release, cause): (_, &&str)| {
-        Finding::new(
-            Code::ReleaseFault,
-            FindingSubject::Other(format!("Kafka {release}")),
-            *cause,
-            "take 4.2.1 or later",
-        )
-    };
-    faults.map(finding).collect()
+    let mut found = Vec::new();
+    for (faulty, cause) in FAULTY_RELEASES {
+        for release in releases.iter().filter(|release| faulty.contains(release)) {
+            let subject = FindingSubject::Other(format!("Kafka {release}"));
+            found.push(Finding::new(Code::ReleaseFault, subject, cause, "take 4.2.1 or later"));
+        }
+    }
+    found
 }
 
 /// Warns of Log4j 1 configuration files, because Kafka 4 uses Log4j 2 (KIP-653).
@@ -261,7 +264,7 @@ pub(super) fn logging_files(facts: &ClusterFacts) -> Vec<Finding> {
             "Kafka 4 has Log4j 2, which reads {path} through its limited bridge for Log4j 1: KafkaLog4jAppender is missing, and there is a T in %d{{ISO8601}}"
         );
         let remedy = "look at the first broker's logs. After the migration convert the file, and name it with -Dlog4j2.configurationFile in KAFKA_LOG4J_OPTS";
-        Some(Finding::new(Code::LoggingChanges, subject(machine), cause, remedy))
+        Some(Finding::new(Code::LoggingChanges, machine_subject(machine), cause, remedy))
     };
     facts.machines.iter().filter_map(finding).collect()
 }

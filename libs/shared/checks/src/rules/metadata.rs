@@ -5,7 +5,7 @@ use kafka_config::definitions::ConfigRefusal;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
 use kafka_config::kraft_mode::in_metadata::{
-    TranslatedConfig, check_for_kafka_4, describe_resource as resource_text, translate_all_configs,
+    TranslatedConfig, check_for_kafka_4, describe_resource, translate_all_configs,
 };
 use kafka_config::{BrokerRelease, is_password_key};
 use metadata_core::id::NodeId;
@@ -58,6 +58,7 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     };
     let script =
         write_script("rename-configs.sh", translated.iter().filter(|config| config.is_renamed()).map(set_replacements));
+
     // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. We can't tell 3.6 from 3.5, so 3.7 is
     // required here.
     let knows_new_names = facts.brokers.releases.values().min().is_some_and(|oldest| *oldest >= BrokerRelease::V3_7);
@@ -67,7 +68,7 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
         let kind = ConfigResourceType::from_code(config.original.resource_type);
         let subject = config_resource_subject(kind, &config.original.resource_name);
         // Only topics need this advice, because Kafka 4 accepts any name among the configs of brokers.
-        let refusal = match kind {
+        let topic_advice = match kind {
             ConfigResourceType::Topic => {
                 "take it out of tools that create or configure topics, because Kafka 4 refuses requests that set it; "
             }
@@ -81,7 +82,7 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
             // It must be deleted before the first restart. Afterwards kafka-configs.sh refuses to delete it, because
             // brokers of Kafka 4 don't show the config.
             let remedy = format!(
-                "{refusal}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart"
+                "{topic_advice}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart"
             );
             let cause = format!("Kafka 4 ignores {name}: {}", config.change.what);
             return Some(Finding::new(Code::ConfigGone, subject, cause, remedy));
@@ -91,14 +92,13 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
         let cause = format!(
             "Kafka 4 ignores {name}. The hand-over sets {names} in its place; until then restarted brokers have no such limit"
         );
-        let (remedy, files) = match knows_new_names {
-            true => (format!("to keep the limit meanwhile, set them now: `sh {}`", script.path), vec![script.clone()]),
-            false => (
-                "if that matters, don't pause before the hand-over: brokers before 3.6 refuse the new names".to_owned(),
-                Vec::new(),
-            ),
+        let (remedy, files) = if knows_new_names {
+            (format!("to keep the limit meanwhile, set them now: `sh {}`", script.path), vec![script.clone()])
+        } else {
+            let remedy = "if that matters, don't pause before the hand-over: brokers before 3.6 refuse the new names";
+            (remedy.to_owned(), Vec::new())
         };
-        Some(Finding { files, ..Finding::new(Code::ConfigRenamed, subject, cause, format!("{refusal}{remedy}")) })
+        Some(Finding { files, ..Finding::new(Code::ConfigRenamed, subject, cause, format!("{topic_advice}{remedy}")) })
     };
     translated.iter().filter_map(finding).collect()
 }
@@ -160,7 +160,7 @@ fn config_resource_subject(kind: ConfigResourceType, name: &str) -> FindingSubje
     match (kind, name.parse()) {
         (ConfigResourceType::Topic, _) => FindingSubject::Topic(name.to_owned()),
         (ConfigResourceType::Broker, Ok(id)) => NodeId(id).into(),
-        (kind, _) => FindingSubject::Other(resource_text(kind, name)),
+        (kind, _) => FindingSubject::Other(describe_resource(kind, name)),
     }
 }
 

@@ -37,22 +37,25 @@ pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
         let (_, cause, remedy) = ZOOKEEPER_TOOLS.iter().find(|(name, ..)| path.to_lowercase().contains(name))?;
         Some(Finding::new(Code::ZookeeperTool, subject, *cause, *remedy))
     };
-    let in_chroot = zookeeper.foreign_znodes.iter().map(|path| {
-        report_known_tool(path, FindingSubject::Znode(path.clone())).unwrap_or_else(|| {
+
+    let mut found = Vec::new();
+    for path in &zookeeper.foreign_znodes {
+        let finding = report_known_tool(path, FindingSubject::Znode(path.clone())).unwrap_or_else(|| {
             let cause = "not Kafka's, so another program uses this ZooKeeper";
             let remedy = "find out which one before the takeover, because it may read Kafka's znodes";
             Finding::new(Code::ZookeeperShared, FindingSubject::Znode(path.clone()), cause, remedy)
-        })
-    });
-    let beside = zookeeper.beside_chroot.iter();
-    let beside =
-        beside.filter_map(|name| report_known_tool(name, FindingSubject::Other(format!("/{name}, beside the chroot"))));
-    let groups = zookeeper.old_consumers.iter().map(|group| {
+        });
+        found.push(finding);
+    }
+    for name in &zookeeper.beside_chroot {
+        found.extend(report_known_tool(name, FindingSubject::Other(format!("/{name}, beside the chroot"))));
+    }
+    for group in &zookeeper.old_consumers {
         let cause = "consumers from before Kafka 0.9 have stored their offsets there, and can't work without ZooKeeper";
-        let group = FindingSubject::Znode(format!("/consumers/{group}"));
-        Finding::new(Code::OldConsumers, group, cause, "if they still run, replace them first")
-    });
-    in_chroot.chain(beside).chain(groups).collect()
+        let subject = FindingSubject::Znode(format!("/consumers/{group}"));
+        found.push(Finding::new(Code::OldConsumers, subject, cause, "if they still run, replace them first"));
+    }
+    found
 }
 
 fn warn_of_monitoring(broker: NodeId, advice: &MonitoringAdvice) -> Finding {
@@ -78,6 +81,7 @@ pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.machines.is_empty() {
         return findings;
     }
+
     let has_groups = facts.image.as_ref().is_some_and(|image| image.topics().id("__consumer_offsets").is_some());
     if has_groups && facts.controllers.target == TargetRelease::Kafka4 {
         findings.push(Finding::new(

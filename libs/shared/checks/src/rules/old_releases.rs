@@ -84,6 +84,7 @@ pub(super) fn old_message_formats(ClusterFacts { brokers, image, .. }: &ClusterF
     if !is_obeyed {
         return Vec::new();
     }
+
     let configs = image.iter().flat_map(|image| image.configs());
     let of_topics = configs.filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
     let found = of_topics.filter_map(|(topic, entries)| {
@@ -97,6 +98,7 @@ pub(super) fn static_quotas(ClusterFacts { brokers, image, .. }: &ClusterFacts) 
     if brokers.old_release() != Some(BrokerRelease::V2_8) {
         return Vec::new();
     }
+
     let any_client = QuotaEntity([("client-id".into(), None)].into());
     let dynamic = image.as_ref().and_then(|image| image.quotas().get(&any_client));
     let mut found = Vec::new();

@@ -29,7 +29,8 @@ pub(super) fn list_named_partitions(
         .flat_map(|(name, id)| topics.partitions(id).map(move |(number, partition)| (name, number, &**partition)))
 }
 
-/// Partitions with the same problem share a finding.
+/// Finds partitions that are offline, being reassigned or under-replicated. Those with the same problem share a
+/// finding.
 pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
     const OFFLINE: (Code, &str, &str) = (
         Code::PartitionOffline,
@@ -46,10 +47,13 @@ pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
         "under-replicated",
         "wait until all replicas are in sync, because brokers can't be restarted before",
     );
+
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for (topic, number, partition) in facts.image.iter().flat_map(list_named_partitions) {
+        if list_absent(facts, partition).next().is_some() {
+            continue;
+        }
         let problem = match partition.leader {
-            _ if list_absent(facts, partition).next().is_some() => continue,
             None => OFFLINE,
             Some(_) if partition.is_being_reassigned() => MOVING,
             Some(_) if partition.replicas.iter().any(|id| !partition.isr.contains(id)) => BEHIND,
@@ -57,11 +61,19 @@ pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
         };
         found.entry(problem).or_default().push(format!("{topic}-{number}"));
     }
+
     let finding = |((code, cause, remedy), affected): ((Code, &str, &str), Vec<String>)| {
         let subject = FindingSubject::Other(abbreviate_list(&affected, NAMED_MAX, affected.len()));
         Finding { affected, ..Finding::new(code, subject, cause, remedy) }
     };
     found.into_iter().map(finding).collect()
+}
+
+/// Why a topic has no replica to spare, and whether that can be repaired with the present brokers.
+struct ReplicaShortage {
+    has_single_replica: bool,
+    /// Whether enough brokers run to give the topic a spare replica.
+    has_enough_brokers: bool,
 }
 
 /// Finds topics that have no replica to spare, and so would keep `migrate` from restarting a broker. It uses the same
@@ -72,7 +84,6 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
 
-    // For each topic: whether it has a single replica, and whether there are enough brokers to give it a spare one.
     let mut topics = BTreeMap::new();
     let mut planned = Vec::new();
     for (topic, number, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
@@ -87,7 +98,7 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
         if has_enough_brokers {
             planned.push((topic, number, planner.plan(partition, wanted)));
         }
-        topics.insert(topic, (partition.replicas.len() == 1, has_enough_brokers));
+        topics.insert(topic, ReplicaShortage { has_single_replica: partition.replicas.len() == 1, has_enough_brokers });
     }
 
     let tools = KafkaTools::of(facts);
@@ -99,15 +110,16 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
             &shell_command!("--add-config {}", format!("min.insync.replicas={lowered_min_in_sync}")),
         )
     };
-    let short_of_brokers = topics.iter().filter(|(_, (_, has_enough_brokers))| !has_enough_brokers);
+    let short_of_brokers = topics.iter().filter(|(_, shortage)| !shortage.has_enough_brokers);
     let script = write_script("lower-min-in-sync.sh", short_of_brokers.map(|(topic, _)| lower_min_in_sync(topic)));
 
-    let finding = |(topic, (is_single, has_enough_brokers)): (&str, (bool, bool))| {
-        let reason = if is_single { "a single replica" } else { "min.insync.replicas requires all replicas" };
+    let finding = |(topic, shortage): (&str, ReplicaShortage)| {
+        let ReplicaShortage { has_single_replica, has_enough_brokers } = shortage;
+        let reason = if has_single_replica { "a single replica" } else { "min.insync.replicas requires all replicas" };
         let effect = match topic {
             "__consumer_offsets" => "its groups can neither commit nor rebalance",
             "__transaction_state" => "its transactions stop",
-            _ if is_single => "clients can neither write nor read",
+            _ if has_single_replica => "clients can neither write nor read",
             // From Kafka 3.7 on the high watermark stands still below min.insync.replicas (KIP-966).
             _ => {
                 "writes with acks=all fail, and under the new release consumers get no new messages, even if they were written with acks=1"
@@ -137,6 +149,7 @@ pub(super) fn forgotten_throttles(facts: &ClusterFacts) -> Vec<Finding> {
     throttled.retain(|name, _| {
         topics.id(name).is_some_and(|id| topics.partitions(id).all(|(_, partition)| !partition.is_being_reassigned()))
     });
+
     let remove = |(topic, configs): (&&str, &Vec<&str>)| {
         tools.alter_configs(
             &shell_command!("--entity-type topics --entity-name {}", topic),
@@ -144,6 +157,7 @@ pub(super) fn forgotten_throttles(facts: &ClusterFacts) -> Vec<Finding> {
         )
     };
     let script = write_script("remove-throttles.sh", throttled.iter().map(remove));
+
     let cause = "it has a replication throttle, and no reassignment. A restarted broker catches up no faster than that, so `migrate` may wait for ever";
     let remedy = format!("remove it: `sh {}`", script.path);
     let finding = |topic: &str| Finding {

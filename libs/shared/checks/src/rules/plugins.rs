@@ -6,13 +6,13 @@ use kafka_wire::client::BrokerSettings;
 
 use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
-/// The settings of each known broker, followed by the controllers' own, which are all that there is before any broker
-/// was asked.
+/// The settings of each known broker, followed by the controllers' own. Until a broker has been asked, only the
+/// controllers' are known.
 fn list_settings(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> impl Iterator<Item = BrokerSettings> {
     brokers.known_settings().map(|(_, _, settings)| settings).chain([controllers.file.clone()])
 }
 
-fn subject(class: &str) -> FindingSubject {
+fn class_subject(class: &str) -> FindingSubject {
     FindingSubject::Other(format!("class {class}"))
 }
 
@@ -36,7 +36,7 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     for settings in list_settings(facts) {
         let mut report = |class: &str, cause: &str| {
-            found.push(Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy).accepted_for([class]));
+            found.push(Finding::new(Code::NamedUsersOnly, class_subject(class), cause, &remedy).accepted_for([class]));
         };
         if let Some(class) = settings.foreign_authorizer() {
             report(class, authorizer_cause);
@@ -66,7 +66,12 @@ pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
             keys::BROKER_USERS
         );
         let cause = "the controllers can't run this class to find out which users are brokers, so they would refuse the brokers' requests";
-        Some(Finding::new(Code::BrokerUsersMissing, subject(settings.foreign_authorizer().or(builder)?), cause, remedy))
+        Some(Finding::new(
+            Code::BrokerUsersMissing,
+            class_subject(settings.foreign_authorizer().or(builder)?),
+            cause,
+            remedy,
+        ))
     };
     list_settings(facts).filter_map(finding).collect()
 }

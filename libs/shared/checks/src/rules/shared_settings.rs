@@ -32,7 +32,7 @@ fn compare_all(
     compare(&brokers.iter().map(|(subject, settings)| (subject.clone(), settings)).collect::<Vec<_>>(), controllers)
 }
 
-fn of_kind(
+fn filter_by_kind(
     mismatches: &[SettingMismatch<FindingSubject>],
     kind: MismatchKind,
 ) -> Vec<&SettingMismatch<FindingSubject>> {
@@ -42,9 +42,9 @@ fn of_kind(
 /// All plain differences share one finding, so that its remedy has all the lines to add.
 pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
-    let mut found = report_differences(&of_kind(&mismatches, MismatchKind::Differs));
-    found.extend(of_kind(&mismatches, MismatchKind::BrokersDisagree).into_iter().map(disagreement));
-    found.extend(of_kind(&mismatches, MismatchKind::Unloadable).into_iter().flat_map(report_unloadable_class));
+    let mut found = report_differences(&filter_by_kind(&mismatches, MismatchKind::Differs));
+    found.extend(filter_by_kind(&mismatches, MismatchKind::BrokersDisagree).into_iter().map(report_disagreement));
+    found.extend(filter_by_kind(&mismatches, MismatchKind::Unloadable).into_iter().flat_map(report_unloadable_class));
     found
 }
 
@@ -53,7 +53,7 @@ pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
 /// reported, all differences are, so that one correction of the file is enough.
 pub(super) fn harmful_differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
-    let plain = of_kind(&mismatches, MismatchKind::Differs);
+    let plain = filter_by_kind(&mismatches, MismatchKind::Differs);
     if plain.iter().any(|mismatch| PROTECTIVE.contains(&mismatch.setting)) {
         report_differences(&plain)
     } else {
@@ -69,13 +69,13 @@ pub(super) fn unverified(ClusterFacts { controllers, brokers, .. }: &ClusterFact
         .iter()
         .map(|(id, settings)| ((*id).into(), settings.cluster.clone().revealed_by(&controllers.broker_file)));
     let mismatches = compare_all(&live.collect::<Vec<_>>(), &controllers.file.cluster);
-    let hidden = of_kind(&mismatches, MismatchKind::Unverified);
+    let hidden = filter_by_kind(&mismatches, MismatchKind::Unverified);
     let names: Vec<&str> = hidden.iter().map(|mismatch| mismatch.setting).collect();
     let cause = format!(
         "running brokers don't reveal {}, and nothing is taken over until a broker's file shows that the controllers agree",
         names.join(", ")
     );
-    for_each_broker(Code::SettingUnverified, &hidden, &cause, &how_to_verify(&names))
+    report_for_each_broker(Code::SettingUnverified, &hidden, &cause, &how_to_verify(&names))
 }
 
 fn report_differences(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Finding> {
@@ -87,11 +87,11 @@ fn report_differences(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Fi
         )
     });
     let cause = format!("the controllers would not act on the brokers' settings:{}", values.collect::<String>());
-    let remedy = instructions(mismatches.iter().flat_map(|mismatch| &mismatch.fixes));
-    for_each_broker(Code::SettingDiffers, mismatches, &cause, &remedy)
+    let remedy = describe_fixes(mismatches.iter().flat_map(|mismatch| &mismatch.fixes));
+    report_for_each_broker(Code::SettingDiffers, mismatches, &cause, &remedy)
 }
 
-fn disagreement(SettingMismatch { setting, brokers, fixes, .. }: &SettingMismatch<FindingSubject>) -> Finding {
+fn report_disagreement(SettingMismatch { setting, brokers, fixes, .. }: &SettingMismatch<FindingSubject>) -> Finding {
     let values = brokers.iter().map(|(value, brokers)| {
         format!("{} on {}", PrintableText(value), summarize_subjects(&brokers.iter().collect()))
     });
@@ -102,7 +102,7 @@ fn disagreement(SettingMismatch { setting, brokers, fixes, .. }: &SettingMismatc
     let remedy = format!(
         "give all brokers the same value, in their files and in their dynamic configs. Or choose the value for the \
          controllers: {}",
-        instructions(fixes)
+        describe_fixes(fixes)
     );
     Finding::with_lines(Code::BrokersDisagree, FindingSubject::Other(format!("setting {setting}")), cause, remedy)
 }
@@ -115,12 +115,12 @@ fn report_unloadable_class(mismatch: &SettingMismatch<FindingSubject>) -> Vec<Fi
     );
     let remedy = format!(
         "to accept that, and to have it applied again afterwards, copy the settings that the class reads, and {}",
-        instructions(&mismatch.fixes)
+        describe_fixes(&mismatch.fixes)
     );
-    for_each_broker(Code::PluginNotLoaded, &[mismatch], &cause, &remedy)
+    report_for_each_broker(Code::PluginNotLoaded, &[mismatch], &cause, &remedy)
 }
 
-fn for_each_broker(
+fn report_for_each_broker(
     code: Code,
     mismatches: &[&SettingMismatch<FindingSubject>],
     cause: &str,
@@ -136,7 +136,7 @@ fn for_each_broker(
 
 /// The text that tells the operator how to apply these fixes. The lines to add come last, one per line, so that they
 /// can be pasted.
-fn instructions<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
+fn describe_fixes<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
     let mut steps = Vec::new();
     let mut copied = Vec::new();
     let mut lines = String::new();

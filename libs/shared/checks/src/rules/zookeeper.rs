@@ -8,7 +8,7 @@ use znodes::znode::path;
 use super::absent_brokers::list_absent_of_deletion;
 use crate::{ClusterFacts, ControllerRoleHolder, Finding, FindingSubject, MarkerState, MigrationTraces};
 
-fn registration(name: &str) -> FindingSubject {
+fn registration_subject(name: &str) -> FindingSubject {
     let znode = format!("{}/{name}", path::BROKER_IDS);
     match name.parse() {
         Ok(id) => FindingSubject::of_broker(NodeId(id), znode),
@@ -23,48 +23,53 @@ pub(super) fn ownerless_registrations(facts: &ClusterFacts) -> Vec<Finding> {
         .zookeeper
         .ownerless
         .iter()
-        .map(|name| Finding::new(Code::Orphaned, registration(name), cause, remedy))
+        .map(|name| Finding::new(Code::Orphaned, registration_subject(name), cause, remedy))
         .collect()
 }
 
 pub(super) fn odd_registrations(facts: &ClusterFacts) -> Vec<Finding> {
     let registrations = &facts.zookeeper.registrations;
-    let unreadable = registrations.iter().filter_map(|(id, broker)| {
-        let cause = broker.malformed.clone()?;
-        Some(Finding::new(
-            Code::RegistrationUnreadable,
-            registration(&id.to_string()),
-            cause,
-            "restart that broker, which writes it again",
-        ))
-    });
-    let undescribed = registrations.iter().filter(|(id, _)| !facts.brokers.settings.contains_key(id));
-    let old = undescribed.filter_map(|(id, broker)| {
-        let versions =
-            broker.metadata_versions.filter(|versions| !versions.contains(facts.controllers.metadata_version))?;
-        let cause = format!("inter.broker.protocol.version is {versions}, according to {}", path::BROKER_IDS);
-        let remedy = "set it to 2.8 or later on every broker, with one rolling restart";
-        Some(Finding::new(Code::BrokerProtocol, *id, cause, remedy))
-    });
-    unreadable.chain(old).collect()
+    let mut found = Vec::new();
+    for (id, broker) in registrations {
+        if let Some(cause) = &broker.malformed {
+            let subject = registration_subject(&id.to_string());
+            let remedy = "restart that broker, which writes it again";
+            found.push(Finding::new(Code::RegistrationUnreadable, subject, cause.clone(), remedy));
+        }
+    }
+
+    // The registration is used only for brokers that have not reported their settings.
+    for (id, broker) in registrations {
+        if !facts.brokers.settings.contains_key(id)
+            && let Some(versions) = broker.metadata_versions
+            && !versions.contains(facts.controllers.metadata_version)
+        {
+            let cause = format!("inter.broker.protocol.version is {versions}, according to {}", path::BROKER_IDS);
+            let remedy = "set it to 2.8 or later on every broker, with one rolling restart";
+            found.push(Finding::new(Code::BrokerProtocol, *id, cause, remedy));
+        }
+    }
+    found
 }
 
 /// Finds access lists in ZooKeeper that lock the controllers out, or that the controllers' own znodes would lack.
 pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
     let lists = &facts.zookeeper.access_lists;
     let secure_acls = facts.controllers.file.secures_znodes();
-    let locked = lists.locked.iter().map(|(who, znodes)| {
-        let cause = match who.is_empty() {
-            true => "no client may write there".to_owned(),
-            false => format!(
-                "only {who} may write there, and this configuration authenticates as another user, or not at all"
-            ),
+    let mut found = Vec::new();
+    for (writers, znodes) in &lists.locked {
+        let cause = if writers.is_empty() {
+            "no client may write there".to_owned()
+        } else {
+            format!(
+                "only {writers} may write there, and this configuration authenticates as another user, or not at all"
+            )
         };
         let remedy = "give the controllers the brokers' user for ZooKeeper (zookeeper.auth.sasl.file); if the brokers \
                       use Kerberos, see docs/guides/kerberos.md";
-        Finding::new(Code::AccessDenied, FindingSubject::Znode(znodes.to_string()), cause, remedy)
-    });
-    let mut found: Vec<_> = locked.collect();
+        found.push(Finding::new(Code::AccessDenied, FindingSubject::Znode(znodes.to_string()), cause, remedy));
+    }
+
     if !secure_acls && let Some(znodes) = &lists.owned {
         let cause = "only the brokers' user may write there, and what the controllers create would be open to every \
                      client of ZooKeeper";
@@ -101,7 +106,7 @@ pub(super) fn stuck_deletions(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
     let MigrationTraces { role, marker } = &facts.zookeeper.traces;
     let controller = FindingSubject::Znode(path::CONTROLLER.to_owned());
-    let role = match role {
+    let role_finding = match role {
         Some(ControllerRoleHolder::KRaft(id)) => Some(Finding::new(
             Code::MigrationUnderWay,
             controller,
@@ -116,35 +121,39 @@ pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
         )),
         Some(ControllerRoleHolder::Broker(_)) | None => None,
     };
+    // During a migration the marker is expected, so it gets no finding of its own.
+    if matches!(role, Some(ControllerRoleHolder::KRaft(_))) {
+        return Vec::from_iter(role_finding);
+    }
+
     let report_leftover = |cause: String| {
         let remedy = format!("if that migration was rolled back, delete {}", path::MIGRATION);
         Some(Finding::new(Code::MigrationLeft, FindingSubject::Znode(path::MIGRATION.to_owned()), cause, remedy))
     };
-    let marker = match marker {
-        // The finding on the controller covers this.
-        _ if matches!(role, Some(Finding { code: Code::MigrationUnderWay, .. })) => None,
+    let marker_finding = match marker {
         MarkerState::None | MarkerState::Begun => None,
         MarkerState::Unreadable(reason) => report_leftover(format!("it can't be understood ({reason})")),
         MarkerState::Copied(offset) => {
             report_leftover(format!("an earlier migration copied this metadata into a log, up to offset {offset}"))
         }
     };
-    role.into_iter().chain(marker).collect()
+    role_finding.into_iter().chain(marker_finding).collect()
 }
 
 pub(super) fn uncopied_znodes(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(zookeeper.problems.iter().map(describe_problem));
+
     // The warnings about stuck deletions are skipped, because those have their own blocker, and will be gone by the
     // time of the copy.
     let stuck = Vec::from_iter(zookeeper.stuck_deletions.iter().map(|topic| path::pending_deletion(topic)));
-    found.extend(zookeeper.warnings.iter().filter(|warning| !stuck.contains(&warning.path)).map(|warning| {
+    for warning in zookeeper.warnings.iter().filter(|warning| !stuck.contains(&warning.path)) {
         let code = match warning.concern {
             ImportConcern::NotCopied => Code::NotCopied,
             ImportConcern::Unsupported => Code::Unsupported,
         };
-        Finding::new(code, FindingSubject::Znode(warning.path.clone()), &warning.reason, "")
-    }));
+        found.push(Finding::new(code, FindingSubject::Znode(warning.path.clone()), &warning.reason, ""));
+    }
     found
 }
 

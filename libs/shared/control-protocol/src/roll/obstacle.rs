@@ -10,7 +10,7 @@ use super::ListenerChange;
 /// How many partitions are named for one obstacle; all are counted.
 const NAMED_MAX: usize = 5;
 
-/// A reason not to restart a broker now. Each passes by itself, or can be fixed.
+/// A reason not to restart a broker now. Each either goes away by itself, or can be fixed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RollObstacle {

@@ -8,7 +8,7 @@ use metadata_core::id::NodeId;
 use super::{MessageState, RollObstacle, RollPlace, RollReport};
 
 /// The refusal while a comparison of end offsets is missing.
-const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
+const MESSAGES_UNCONFIRMED: &str = "it is not known whether a restarted broker still has its messages";
 
 impl RollReport {
     /// Checks that no restart has lost messages.
@@ -21,8 +21,9 @@ impl RollReport {
         if lost.is_empty() && unmeasured.is_empty() {
             return Ok(());
         }
+
         if lost.is_empty() {
-            return Err(Failure::blocked(RETENTION_UNKNOWN)
+            return Err(Failure::blocked(MESSAGES_UNCONFIRMED)
                 .whys(unmeasured.iter().map(|id| {
                     format!(
                         "broker {id} has partitions without another in-sync replica, and the active controller has \
@@ -33,6 +34,7 @@ impl RollReport {
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
                 .next_by(OperatorAction::accept_for(Code::MessagesLost, &unmeasured), "then go on"));
         }
+
         let losses =
             self.list_obstacles().into_iter().filter(|obstacle| matches!(obstacle, RollObstacle::MessagesLost(..)));
         Err(Failure::blocked("a restarted broker has lost messages")
@@ -49,6 +51,7 @@ impl RollReport {
     /// Blocked: a restart has lost messages, or may have.
     pub fn check_messages_confirmed(&self, is_skipped: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
         self.check_nothing_lost()?;
+
         let mut awaited = Vec::new();
         let mut reasons = Vec::new();
         for obstacle in self.list_obstacles() {
@@ -59,10 +62,11 @@ impl RollReport {
                 reasons.push(obstacle.to_string());
             }
         }
+
         if awaited.is_empty() {
             return Ok(());
         }
-        Err(Failure::blocked(RETENTION_UNKNOWN)
+        Err(Failure::blocked(MESSAGES_UNCONFIRMED)
             .whys(reasons)
             .next_by(OperatorAction::AwaitBroker, "wait until the broker has answered")
             .next_by(OperatorAction::accept_for(Code::BrokerNotAsked, awaited), "or go on without knowing"))
@@ -98,6 +102,7 @@ impl RollReport {
             |id: NodeId| self.permit_holder(id).is_some() || restarted.contains(&id) || self.is_uncompared(id);
         let mut vanished = self.list(RollPlace::is_away);
         vanished.retain(|id| !is_explained(*id));
+
         let are_down = vanished.iter().all(|id| self.place_of(*id) == RollPlace::Down);
         let may_be_interrupted_roll = vanished.len() <= at_once && are_down;
         if vanished.len() < 2 || may_be_interrupted_roll {

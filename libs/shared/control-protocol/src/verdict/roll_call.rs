@@ -63,7 +63,7 @@ pub enum RowSubject {
 
 impl RowSubject {
     /// The word before this many names; empty if they need none.
-    fn introduce(self, count: usize) -> String {
+    fn format_noun(self, count: usize) -> String {
         let noun = match self {
             Self::Topic => "topic",
             Self::Partition => "partition",
@@ -113,6 +113,6 @@ impl RollCallRow {
             return format!("{}{accepted}", self.detail);
         }
         let names = abbreviate_list(names, names_max, *count);
-        format!("{}{names}: {}{accepted}", self.subject.introduce(*count), self.detail)
+        format!("{}{names}: {}{accepted}", self.subject.format_noun(*count), self.detail)
     }
 }

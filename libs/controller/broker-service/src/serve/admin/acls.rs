@@ -34,8 +34,10 @@ impl AdminService {
             };
             entries.push((AclId(generate_id()?), entry));
         }
+
         let decide = |fitness: &ClusterFitness<'_>| Ok(acls::create(fitness.image, &entries));
         let outcomes = self.write_settings(false, decide).await?;
+
         let result = |outcome| {
             let (code, message) = code_and_message(&outcome);
             AclCreationResult::default().with_error_code(code).with_error_message(message)
@@ -58,8 +60,10 @@ impl AdminService {
             permission_type: filter.permission_type,
         });
         let filters: Vec<_> = filters.collect();
+
         let decide = |fitness: &ClusterFitness<'_>| Ok(acls::delete(fitness.image, &filters));
         let outcomes = self.write_settings(false, decide).await?;
+
         let results = outcomes.into_iter().map(|outcome| {
             let (code, message) = code_and_message(&outcome);
             let matching = outcome.unwrap_or_default().iter().map(matching).collect();

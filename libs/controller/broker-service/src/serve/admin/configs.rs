@@ -21,9 +21,12 @@ impl AdminService {
         request: &IncrementalAlterConfigsRequest,
     ) -> Result<IncrementalAlterConfigsResponse, KafkaError> {
         let wanted = request.resources.iter().map(|asked| {
-            let resource = resource(asked.resource_type, &asked.resource_name);
-            let ops =
-                asked.configs.iter().map(|config| Ok((config.name.to_string(), op(config)?))).collect::<Result<_, _>>();
+            let resource = convert_resource(asked.resource_type, &asked.resource_name);
+            let ops = asked
+                .configs
+                .iter()
+                .map(|config| Ok((config.name.to_string(), convert_op(config)?)))
+                .collect::<Result<_, _>>();
             ops.map(|ops| ConfigAlteration { resource, ops, replaces_all: false })
         });
         let outcomes = self.alter_resources(caller, request.validate_only, wanted.collect()).await?;
@@ -44,7 +47,7 @@ impl AdminService {
         request: &AlterConfigsRequest,
     ) -> Result<AlterConfigsResponse, KafkaError> {
         let wanted = request.resources.iter().map(|asked| {
-            let resource = resource(asked.resource_type, &asked.resource_name);
+            let resource = convert_resource(asked.resource_type, &asked.resource_name);
             let ops = asked.configs.iter().map(|config| {
                 Ok((config.name.to_string(), ConfigOp::Set(required_value(&config.name, config.value.as_ref())?)))
             });
@@ -62,7 +65,7 @@ impl AdminService {
         Ok(AlterConfigsResponse::default().with_responses(responses.collect()))
     }
 
-    /// The result for each resource, in order.
+    /// Alters the resources that are valid and that the caller may change. Returns the result for each, in order.
     async fn alter_resources(
         &self,
         caller: &RequestCaller,
@@ -82,10 +85,13 @@ impl AdminService {
             wanted.into_iter().map(|alteration| alteration.and_then(check_allowed)).collect();
         let allowed: Vec<ConfigAlteration> =
             wanted.iter().filter_map(|alteration| alteration.as_ref().ok().cloned()).collect();
+
         let topics = &self.topic_defaults();
         let controllers = &self.options.controllers;
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter_configs(fitness.image, topics, controllers, &allowed));
         let mut outcomes = self.write_settings(validate_only, decide).await?.into_iter();
+
+        // `outcomes` covers only the allowed resources, so merge it with the refusals, in the order of the request.
         let outcome = |wanted: Result<ConfigAlteration, ApiError>| match wanted {
             Ok(_) => outcomes.next().unwrap_or_else(|| Err(KafkaError::UnknownServerError.into())),
             Err(refused) => Err(refused),
@@ -94,7 +100,7 @@ impl AdminService {
     }
 }
 
-fn resource(code: i8, name: &str) -> ConfigResource {
+fn convert_resource(code: i8, name: &str) -> ConfigResource {
     ConfigResource { resource_type: ConfigResourceType::from_code(code), name: name.into() }
 }
 
@@ -107,8 +113,8 @@ fn required_value(name: &str, value: Option<&StrBytes>) -> Result<String, ApiErr
     }
 }
 
-/// Kafka's codes: `AlterConfigOp.OpType`.
-fn op(config: &incremental_alter_configs_request::AlterableConfig) -> Result<ConfigOp, ApiError> {
+/// Converts one change of an IncrementalAlterConfigs request. The codes are those of Kafka's `AlterConfigOp.OpType`.
+fn convert_op(config: &incremental_alter_configs_request::AlterableConfig) -> Result<ConfigOp, ApiError> {
     let name = &config.name;
     let value = || required_value(name, config.value.as_ref());
     match config.config_operation {

@@ -74,7 +74,8 @@ impl AdminService {
         Ok(DescribeAclsResponse::default().with_error_message(None).with_resources(resources.collect()))
     }
 
-    /// The configs of each resource: all that a topic has, and those that are set for brokers and for controller `own`.
+    /// Describes the configs of each resource. A topic is shown with all its configs, including inherited ones. For the
+    /// brokers' defaults and for this controller, only the configs that are set are shown.
     pub(in crate::serve) fn describe_configs(
         &self,
         caller: &RequestCaller,
@@ -91,8 +92,8 @@ impl AdminService {
             let mut configs = described.unwrap_or_default();
             configs.retain(|config| wanted.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name)));
             let configs = configs.into_iter().map(|config| {
-                let entry = entry(resource_type, &config, request.include_synonyms);
-                // Later versions contain the source.
+                let entry = build_config_result(resource_type, &config, request.include_synonyms);
+                // Only version 0 has this flag. Later versions report the config's source instead.
                 entry.with_is_default(version == 0 && config.source == ConfigSource::Default)
             });
             DescribeConfigsResult::default()
@@ -124,7 +125,7 @@ impl AdminService {
                     let why = format!("there is no topic {name}");
                     return Err(ApiError::new(KafkaError::UnknownTopicOrPartition, why));
                 }
-                Ok(of_topic(image, name, controller_id, &self.options.topics.configs))
+                Ok(topic_configs(image, name, controller_id, &self.options.topics.configs))
             }
             ConfigResourceType::Broker | ConfigResourceType::Unknown(BROKER_LOGGER_RESOURCE) => {
                 if !self.authorize(caller, AclAction::on_cluster(Operation::DescribeConfigs)) {
@@ -139,7 +140,7 @@ impl AdminService {
                         Ok(dynamic_broker_configs(image, None, ConfigSource::AllBrokers))
                     }
                     Ok(id) if NodeId(id) == controller_id => {
-                        Ok(of_controller(image, controller_id, &self.options.topics.configs))
+                        Ok(controller_configs(image, controller_id, &self.options.topics.configs))
                     }
                     Ok(id) => invalid(format!("this is node {controller_id}: ask node {id} for its configs")),
                     Err(_) => invalid(format!("{name:?} is not the id of a node")),
@@ -151,7 +152,7 @@ impl AdminService {
 }
 
 /// All configs of a topic: its own, and those that it inherits. `file` has the defaults in the controller's file.
-fn of_topic(
+fn topic_configs(
     image: &MetadataImage,
     name: &str,
     controller_id: NodeId,
@@ -174,7 +175,7 @@ fn dynamic_broker_configs(image: &MetadataImage, id: Option<NodeId>, source: Con
 }
 
 /// The configs that are set for this controller, the most specific source first, each once.
-fn of_controller(
+fn controller_configs(
     image: &MetadataImage,
     controller_id: NodeId,
     file: &BTreeMap<String, String>,
@@ -192,7 +193,7 @@ fn of_controller(
     all
 }
 
-fn entry(
+fn build_config_result(
     resource_type: ConfigResourceType,
     config: &DescribedConfig,
     with_synonyms: bool,
@@ -234,8 +235,9 @@ mod tests {
             ],
         );
         let file = BTreeMap::from([("log.retention.ms".to_owned(), "4".to_owned())]);
-        let shown = of_controller(&image, own, &file);
-        let entries: Vec<_> = shown.iter().map(|it| entry(ConfigResourceType::Broker, it, true)).collect();
+        let shown = controller_configs(&image, own, &file);
+        let entries: Vec<_> =
+            shown.iter().map(|it| build_config_result(ConfigResourceType::Broker, it, true)).collect();
         let brief = |it: &DescribeConfigsResourceResult| {
             (it.name.to_string(), it.value.as_ref().map(ToString::to_string), it.config_source)
         };

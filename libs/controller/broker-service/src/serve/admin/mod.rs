@@ -45,7 +45,7 @@ use crate::channel::DeliveryMonitor;
 use crate::write::{CommittedWrite, MetadataWriter};
 
 /// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.
-const DELIVERED_WITHIN: Duration = Duration::from_secs(1);
+const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// How clients' requests are answered: the settings of a Kafka controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -185,13 +185,13 @@ impl AdminService {
         Ok(self.answer_after_delivery(written).await)
     }
 
-    /// Returns the answer once brokers in ZooKeeper mode have the change, or after [`DELIVERED_WITHIN`].
+    /// Returns the answer once brokers in ZooKeeper mode have the change, or after [`DELIVERY_WAIT_MAX`].
     ///
-    /// Clients are used to finding a new topic at once, because ZooKeeper's controller answers only when the change is
+    /// Clients expect to find a new topic at once, because ZooKeeper's controller answers only when the change is
     /// in its own metadata cache, and the other brokers get it at the same moment (`DelayedCreatePartitions`).
     async fn answer_after_delivery<A>(&self, written: CommittedWrite<A>) -> A {
         if written.records > 0 {
-            self.deliveries.wait_until_delivered(written.end.end_offset, DELIVERED_WITHIN).await;
+            self.deliveries.wait_until_delivered(written.end.end_offset, DELIVERY_WAIT_MAX).await;
         }
         written.answer
     }
@@ -246,18 +246,14 @@ impl AdminService {
         };
         let outcomes = self.writer.write(WriteClass::MetadataVersion, decide).await?;
 
-        let result = |(update, outcome): (
-            &kafka_protocol::messages::update_features_request::FeatureUpdateKey,
-            Result<(), ApiError>,
-        )| {
+        let results = request.feature_updates.iter().zip(outcomes).map(|(update, outcome)| {
             let (code, message) = code_and_message(&outcome);
             update_features_response::UpdatableFeatureResult::default()
                 .with_feature(update.feature.clone())
                 .with_error_code(code)
                 .with_error_message(message)
-        };
-        let results = request.feature_updates.iter().zip(outcomes).map(result).collect();
-        Ok(UpdateFeaturesResponse::default().with_error_message(None).with_results(results))
+        });
+        Ok(UpdateFeaturesResponse::default().with_error_message(None).with_results(results.collect()))
     }
 
     /// Deletes expired delegation tokens while this controller leads. Runs until it is dropped.
@@ -268,12 +264,12 @@ impl AdminService {
             None => EXPIRY_CHECK_DEFAULT,
         };
         loop {
-            let sweep = |image: &MetadataImage| {
+            let decide = |image: &MetadataImage| {
                 let records: Vec<MetadataRecord> = sweep(image, now());
                 let answer = records.len();
                 Ok(ControllerResult { records, answer })
             };
-            match self.writer.write_unprompted(WriteClass::Settings, sweep).await {
+            match self.writer.write_unprompted(WriteClass::Settings, decide).await {
                 Ok(0) => {}
                 Ok(count) => tracing::info!(count, "expired delegation tokens were deleted"),
                 Err(error) => tracing::debug!(%error, "can't check for expired delegation tokens"),
@@ -283,7 +279,7 @@ impl AdminService {
     }
 }
 
-/// A result as responses contain it: code and message.
+/// The error code and error message that stand for `outcome` in a response.
 fn code_and_message<T>(outcome: &Result<T, ApiError>) -> (i16, Option<StrBytes>) {
     match outcome {
         Ok(_) => (0, None),

@@ -16,21 +16,26 @@ const BUCKETS_BEFORE_TIDYING: usize = 1000;
 pub(super) struct MutationBuckets {
     /// The time in which a bucket fills up: `controller.quota.window.num` times `controller.quota.window.size.seconds`.
     burst: Duration,
-    since: Instant,
+    started_at: Instant,
     /// Each bucket, with the rate at which it was last filled.
     buckets: Mutex<BTreeMap<QuotaSharers, (f64, MutationBucket)>>,
 }
 
 impl MutationBuckets {
     pub(super) fn new(burst: Duration) -> Self {
-        Self { burst, since: Instant::now(), buckets: Mutex::default() }
+        Self { burst, started_at: Instant::now(), buckets: Mutex::default() }
     }
 
-    /// The quota for one request. `knows_error` says whether the request's version knows THROTTLING_QUOTA_EXCEEDED.
+    /// The quota for one request. `knows_throttling_error` says whether its version has THROTTLING_QUOTA_EXCEEDED.
     /// Such a client is refused if it exceeds its quota; an older one is served, but asked to wait.
-    pub(super) fn request(&self, image: &MetadataImage, caller: &RequestCaller, knows_error: bool) -> RequestQuota<'_> {
+    pub(super) fn quota_for(
+        &self,
+        image: &MetadataImage,
+        caller: &RequestCaller,
+        knows_throttling_error: bool,
+    ) -> RequestQuota<'_> {
         let quota = mutation_rate(image, &caller.principal.name, &caller.client_id);
-        RequestQuota { buckets: self, quota, knows_error, taken: Mutex::default() }
+        RequestQuota { buckets: self, quota, knows_throttling_error, charged: Mutex::default() }
     }
 
     fn locked(&self) -> MutexGuard<'_, BTreeMap<QuotaSharers, (f64, MutationBucket)>> {
@@ -50,18 +55,18 @@ struct QuotaCharge {
 pub(super) struct RequestQuota<'a> {
     buckets: &'a MutationBuckets,
     quota: Option<(QuotaSharers, f64)>,
-    knows_error: bool,
-    taken: Mutex<QuotaCharge>,
+    knows_throttling_error: bool,
+    charged: Mutex<QuotaCharge>,
 }
 
 impl RequestQuota<'_> {
     /// Refunds what was charged, because the decision was not final.
     pub(super) fn refund(&self) {
-        let taken = std::mem::take(&mut *self.taken());
+        let charged = std::mem::take(&mut *self.charged());
         if let Some((sharers, _)) = &self.quota
             && let Some((_, bucket)) = self.buckets.locked().get_mut(sharers)
         {
-            bucket.put_back(taken.partitions);
+            bucket.put_back(charged.partitions);
         }
     }
 
@@ -72,7 +77,7 @@ impl RequestQuota<'_> {
     pub(super) fn charge(&self, partitions: usize) -> Result<(), ApiError> {
         let Some((sharers, rate)) = &self.quota else { return Ok(()) };
         let burst = self.buckets.burst;
-        let now = self.buckets.since.elapsed();
+        let now = self.buckets.started_at.elapsed();
 
         let mut buckets = self.buckets.locked();
         if buckets.len() >= BUCKETS_BEFORE_TIDYING && !buckets.contains_key(sharers) {
@@ -83,10 +88,10 @@ impl RequestQuota<'_> {
         *last_rate = *rate;
         bucket.fill(*rate, burst, now);
 
-        let mut taken = self.taken();
+        let mut charged = self.charged();
         let exhausted_for = bucket.exhausted_for(*rate);
-        if self.knows_error && !exhausted_for.is_zero() {
-            taken.exhausted_for = exhausted_for;
+        if self.knows_throttling_error && !exhausted_for.is_zero() {
+            charged.exhausted_for = exhausted_for;
             let why = format!(
                 "{partitions} partitions exceed the quota controller_mutation_rate: try again in {} ms",
                 exhausted_for.as_millis()
@@ -95,20 +100,20 @@ impl RequestQuota<'_> {
         }
 
         bucket.take(partitions);
-        taken.partitions += partitions;
-        if !self.knows_error {
-            taken.exhausted_for = bucket.exhausted_for(*rate);
+        charged.partitions += partitions;
+        if !self.knows_throttling_error {
+            charged.exhausted_for = bucket.exhausted_for(*rate);
         }
         Ok(())
     }
 
     /// How long the client should wait, for the response.
     pub(super) fn throttle_time_ms(&self) -> i32 {
-        i32::try_from(self.taken().exhausted_for.as_millis()).unwrap_or(i32::MAX)
+        i32::try_from(self.charged().exhausted_for.as_millis()).unwrap_or(i32::MAX)
     }
 
-    fn taken(&self) -> MutexGuard<'_, QuotaCharge> {
-        self.taken.lock()
+    fn charged(&self) -> MutexGuard<'_, QuotaCharge> {
+        self.charged.lock()
     }
 }
 
@@ -144,19 +149,19 @@ mod tests {
     #[test]
     fn who_knows_the_error_is_refused_once_the_quota_is_used_up() {
         let (image, buckets) = limited();
-        let ann = buckets.request(&image, &caller("ann"), true);
+        let ann = buckets.quota_for(&image, &caller("ann"), true);
         ann.charge(30).unwrap();
         assert_eq!(ann.throttle_time_ms(), 0, "one request may go below");
         assert_eq!(ann.charge(1).unwrap_err().error, KafkaError::ThrottlingQuotaExceeded);
         assert!(ann.throttle_time_ms() > 0);
-        assert!(buckets.request(&image, &caller("ann"), true).charge(1).is_err(), "other requests share it");
-        buckets.request(&image, &caller("bob"), true).charge(1_000_000).unwrap();
+        assert!(buckets.quota_for(&image, &caller("ann"), true).charge(1).is_err(), "other requests share it");
+        buckets.quota_for(&image, &caller("bob"), true).charge(1_000_000).unwrap();
     }
 
     #[test]
     fn who_does_not_know_the_error_is_asked_to_wait() {
         let (image, buckets) = limited();
-        let ann = buckets.request(&image, &caller("ann"), false);
+        let ann = buckets.quota_for(&image, &caller("ann"), false);
         ann.charge(30).unwrap();
         ann.charge(30).unwrap();
         assert!(ann.throttle_time_ms() > 0);
@@ -165,11 +170,11 @@ mod tests {
     #[test]
     fn what_is_decided_anew_is_charged_once() {
         let (image, buckets) = limited();
-        let ann = buckets.request(&image, &caller("ann"), true);
+        let ann = buckets.quota_for(&image, &caller("ann"), true);
         for _ in 0..5 {
             ann.refund();
             ann.charge(9).unwrap();
         }
-        buckets.request(&image, &caller("ann"), true).charge(1).unwrap();
+        buckets.quota_for(&image, &caller("ann"), true).charge(1).unwrap();
     }
 }

@@ -63,7 +63,9 @@ impl AdminService {
         request: &ListPartitionReassignmentsRequest,
     ) -> Result<ListPartitionReassignmentsResponse, KafkaError> {
         // Never answer from an outdated image, because an empty list tells a script that a broker can be retired.
-        self.writer.confirm_leadership(self.writer.check_leads().await?).await?;
+        let leadership = self.writer.check_leads().await?;
+        self.writer.confirm_leadership(leadership).await?;
+
         let image = self.log.image();
         let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
             topics
@@ -71,6 +73,7 @@ impl AdminService {
                 .flat_map(|topic| topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)))
                 .collect()
         });
+
         let mut topics = Vec::new();
         for (name, topic_id) in image.topics().iter_by_name() {
             let is_wanted =
@@ -111,10 +114,12 @@ impl AdminService {
                 .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic.to_string(), *partition)));
             partitions.map(|(topic, partition)| (topic, PartitionId(partition))).collect()
         });
+
         let decide = |fitness: &ClusterFitness<'_>| Ok(elect_leaders(fitness, wanted, named.as_deref()));
         // Partitions may be unavailable, so an election must not wait for ZooKeeper to catch up, as other changes do.
-        let outcomes =
-            self.answer_after_delivery(self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?).await;
+        let written = self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?;
+        let outcomes = self.answer_after_delivery(written).await;
+
         let mut results: Vec<ReplicaElectionResult> = Vec::new();
         for (topic, partition, outcome) in outcomes {
             let (code, message) = code_and_message(&outcome);

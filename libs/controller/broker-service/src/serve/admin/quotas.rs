@@ -26,8 +26,10 @@ impl AdminService {
                 ops: entry.ops.iter().map(key_and_value).collect(),
             })
             .collect();
+
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &wanted));
         let outcomes = self.write_settings(request.validate_only, decide).await?;
+
         let entries = request.entries.iter().zip(outcomes).map(|(entry, outcome)| {
             let (code, message) = code_and_message(&outcome);
             let entity = entry.entity.iter().map(|part| {
@@ -41,7 +43,7 @@ impl AdminService {
     }
 }
 
-/// The value is `None` if the quota is to be removed.
+/// The quota's name and its new value, which is `None` if the quota is to be removed.
 fn key_and_value(op: &OpData) -> (String, Option<f64>) {
     let value = if op.remove { None } else { Some(op.value) };
     (op.key.to_string(), value)

@@ -29,8 +29,10 @@ impl AdminService {
                 salted_password: upsertion.salted_password.to_vec(),
             })
             .collect();
+
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &deletions, &upsertions));
         let outcomes = self.write_settings(false, decide).await?;
+
         let results = outcomes.iter().map(|(user, outcome)| {
             let (code, message) = code_and_message(outcome);
             AlterUserScramCredentialsResult::default()

@@ -28,9 +28,9 @@ impl AdminService {
     ) -> Result<CreateDelegationTokenResponse, KafkaError> {
         check_token_request_allowed(caller)?;
         let requester = caller.principal.clone();
-        let named = |kind: &str, name: &str| KafkaPrincipal { kind: kind.to_owned(), name: name.to_owned() };
+        let principal_of = |kind: &str, name: &str| KafkaPrincipal { kind: kind.to_owned(), name: name.to_owned() };
         let owner = match (&request.owner_principal_type, &request.owner_principal_name) {
-            (Some(kind), Some(name)) if !name.is_empty() => named(kind, name),
+            (Some(kind), Some(name)) if !name.is_empty() => principal_of(kind, name),
             _ => requester.clone(),
         };
 
@@ -53,9 +53,9 @@ impl AdminService {
             renewers: request
                 .renewers
                 .iter()
-                .map(|renewer| named(&renewer.principal_type, &renewer.principal_name))
+                .map(|renewer| principal_of(&renewer.principal_type, &renewer.principal_name))
                 .collect(),
-            max_lifetime: millis(request.max_lifetime_ms).filter(|lifetime| !lifetime.is_zero()),
+            max_lifetime: duration_from_millis(request.max_lifetime_ms).filter(|lifetime| !lifetime.is_zero()),
         };
         let token_id = generate_id()?.to_string();
         let now = now();
@@ -87,7 +87,7 @@ impl AdminService {
         request: &RenewDelegationTokenRequest,
     ) -> Result<RenewDelegationTokenResponse, KafkaError> {
         check_token_request_allowed(caller)?;
-        let period = millis(request.renew_period_ms).filter(|period| !period.is_zero());
+        let period = duration_from_millis(request.renew_period_ms).filter(|period| !period.is_zero());
         let decide = |fitness: &ClusterFitness<'_>| {
             let settings = self.options.tokens.as_ref();
             tokens::renew(fitness.image, settings, now(), &caller.principal, &request.hmac, period)
@@ -102,7 +102,7 @@ impl AdminService {
         request: &ExpireDelegationTokenRequest,
     ) -> Result<ExpireDelegationTokenResponse, KafkaError> {
         check_token_request_allowed(caller)?;
-        let period = millis(request.expiry_time_period_ms);
+        let period = duration_from_millis(request.expiry_time_period_ms);
         let decide = |fitness: &ClusterFitness<'_>| {
             let settings = self.options.tokens.as_ref();
             tokens::expire(fitness.image, settings, now(), &caller.principal, &request.hmac, period)
@@ -118,7 +118,7 @@ fn check_token_request_allowed(caller: &RequestCaller) -> Result<(), KafkaError>
     if is_allowed { Ok(()) } else { Err(KafkaError::DelegationTokenRequestNotAllowed) }
 }
 
-/// `None` if it is negative.
-fn millis(ms: i64) -> Option<Duration> {
+/// Converts milliseconds from a request; `None` if the number is negative.
+fn duration_from_millis(ms: i64) -> Option<Duration> {
     u64::try_from(ms).ok().map(Duration::from_millis)
 }

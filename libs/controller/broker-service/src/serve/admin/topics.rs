@@ -26,7 +26,7 @@ use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 
 use super::mutations::RequestQuota;
-use super::{AdminService, DELIVERED_WITHIN, code_and_message, generate_id, topic_denied};
+use super::{AdminService, DELIVERY_WAIT_MAX, code_and_message, generate_id, topic_denied};
 
 /// How long a deletion waits for the proof at the end of the takeover, which usually takes a few seconds. It must be
 /// less than the 30 seconds that clients wait for a response.
@@ -40,18 +40,18 @@ impl AdminService {
         version: i16,
     ) -> Result<CreateTopicsResponse, KafkaError> {
         let may_create_any = self.allows(caller, &AclAction::on_cluster(Operation::Create));
-        let allowed = |topic: &&CreatableTopic| {
+        let may_create = |topic: &&CreatableTopic| {
             may_create_any || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name))
         };
-        let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
+        let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(may_create);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
 
         let knows_throttling_error = version >= 6;
-        let quota = self.mutations.request(&self.log.image(), caller, knows_throttling_error);
+        let quota = self.mutations.quota_for(&self.log.image(), caller, knows_throttling_error);
         let deleted = self.migration.deleted_topics();
         let names = wanted.iter().map(|topic| &*topic.name).collect::<Vec<_>>();
         // Give brokers a moment to delete earlier topics with these names. A name that stays taken is refused below.
-        _ = tokio::time::timeout(DELIVERED_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
+        _ = tokio::time::timeout(DELIVERY_WAIT_MAX, deleted.wait_until_free(&names, &self.log.image())).await;
 
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             let check_name = |name: &str| self.writer.check_topic_name(name, fitness.image);
@@ -121,7 +121,7 @@ impl AdminService {
         }
 
         let knows_throttling_error = version >= 3;
-        let quota = self.mutations.request(&self.log.image(), caller, knows_throttling_error);
+        let quota = self.mutations.quota_for(&self.log.image(), caller, knows_throttling_error);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             create_partitions::create_partitions(fitness, &wanted, charge)
         };
@@ -145,16 +145,16 @@ impl AdminService {
 
         let image = self.log.image();
         let may_delete_any = self.allows(caller, &AclAction::on_cluster(Operation::Delete));
-        let may =
+        let is_allowed =
             |operation, name: &str| may_delete_any || self.authorize(caller, AclAction::on_topic(operation, name));
-        let asked = TopicsToDelete::of(request, &image, may);
+        let asked = TopicsToDelete::of(request, &image, is_allowed);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
         if !ids.is_empty() {
             self.writer.wait_until_deletions_allowed(DELETION_WAIT_MAX).await?;
         }
 
         let knows_throttling_error = version >= 5;
-        let quota = self.mutations.request(&image, caller, knows_throttling_error);
+        let quota = self.mutations.quota_for(&image, caller, knows_throttling_error);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             delete_topics::delete_topics(fitness.image, &ids, charge)
         };
@@ -169,10 +169,12 @@ impl AdminService {
                 .with_error_code(code)
                 .with_error_message(message)
         };
-        let deleted = ids.iter().zip(&asked.found).zip(&outcomes);
-        let deleted = deleted.map(|((id, (_, name)), outcome)| result(Some(topic_name(name)), Some(*id), outcome));
+
+        let deleted = asked.found.iter().zip(&outcomes);
+        let deleted = deleted.map(|((id, name), outcome)| result(Some(topic_name(name)), Some(*id), outcome));
         let failed = asked.failed.into_iter();
         let failed = failed.map(|(name, id, refused)| result(name.as_deref().map(topic_name), id, &Err(refused)));
+
         // Sorted by name, or by id if there is no name, so that the order reveals nothing about topics that the client
         // may not see.
         let mut responses: Vec<_> = deleted.chain(failed).collect();
@@ -231,18 +233,20 @@ fn effective_configs(inherited: InheritedConfigs<'_>, own: &BTreeMap<String, Str
 /// does not reveal names or ids of topics that the client may not see.
 #[derive(Default)]
 struct TopicsToDelete {
-    /// Names by id.
+    /// The names of the topics that exist and may be deleted, by id.
     found: BTreeMap<TopicId, String>,
+    /// The refused topics, each with the name and id that the response may show, and the error.
     failed: Vec<(Option<String>, Option<TopicId>, ApiError)>,
 }
 
 impl TopicsToDelete {
-    fn of(request: &DeleteTopicsRequest, image: &MetadataImage, may: impl Fn(Operation, &str) -> bool) -> Self {
+    fn of(request: &DeleteTopicsRequest, image: &MetadataImage, is_allowed: impl Fn(Operation, &str) -> bool) -> Self {
         let invalid = |why: &str| ApiError::new(KafkaError::InvalidRequest, why);
         let denied = || ApiError::new(KafkaError::TopicAuthorizationFailed, "not allowed: Delete");
         let mut asked = Self::default();
         let mut names = DistinctAndRepeated::default();
         let mut ids = DistinctAndRepeated::default();
+
         for name in &request.topic_names {
             names.add(name.to_string());
         }
@@ -269,18 +273,19 @@ impl TopicsToDelete {
                     let why = format!("there is no topic with id {id}");
                     asked.failed.push((None, Some(id), ApiError::new(KafkaError::UnknownTopicId, why)));
                 }
-                Some(name) if may(Operation::Delete, name) => {
+                Some(name) if is_allowed(Operation::Delete, name) => {
                     asked.found.insert(id, name.to_string());
                 }
                 Some(name) => {
-                    let known = if may(Operation::Describe, name) { Some(name.to_string()) } else { None };
-                    asked.failed.push((known, Some(id), denied()));
+                    let visible_name =
+                        if is_allowed(Operation::Describe, name) { Some(name.to_string()) } else { None };
+                    asked.failed.push((visible_name, Some(id), denied()));
                 }
             }
         }
 
         for name in names.once {
-            if !may(Operation::Describe, &name) {
+            if !is_allowed(Operation::Describe, &name) {
                 asked.failed.push((Some(name), None, denied()));
                 continue;
             }
@@ -289,7 +294,7 @@ impl TopicsToDelete {
                 asked.failed.push((Some(name), None, ApiError::new(KafkaError::UnknownTopicOrPartition, why)));
                 continue;
             };
-            if !may(Operation::Delete, &name) {
+            if !is_allowed(Operation::Delete, &name) {
                 asked.failed.push((Some(name), None, denied()));
             } else if ids.twice.contains(&id) || asked.found.contains_key(&id) {
                 asked.found.remove(&id);

@@ -16,13 +16,13 @@ impl HeartbeatTracker {
         self.0.insert(id, (epoch, now));
     }
 
-    /// Removes and returns the brokers that have sent no heartbeat to the leader of `epoch` for `session`. For an
-    /// `expected` broker that has not sent any yet, the session begins now.
+    /// Removes and returns the brokers that have sent no heartbeat to the leader of `epoch` for `session_timeout`. For
+    /// an `expected` broker that has not sent any yet, the session begins now.
     pub(super) fn take_expired(
         &mut self,
         epoch: KRaftLeaderEpoch,
         expected: impl IntoIterator<Item = NodeId>,
-        session: Duration,
+        session_timeout: Duration,
         now: Instant,
     ) -> Vec<NodeId> {
         self.0.retain(|_, (recorded_epoch, _)| *recorded_epoch >= epoch);
@@ -30,7 +30,7 @@ impl HeartbeatTracker {
             self.0.entry(id).or_insert((epoch, now));
         }
         self.0
-            .extract_if(.., |_, (_, last_heartbeat)| now.duration_since(*last_heartbeat) >= session)
+            .extract_if(.., |_, (_, last_heartbeat)| now.duration_since(*last_heartbeat) >= session_timeout)
             .map(|(id, _)| id)
             .collect()
     }

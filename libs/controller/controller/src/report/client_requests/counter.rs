@@ -70,7 +70,7 @@ impl ClientRequestCounter {
         }
     }
 
-    /// Writes the file unless it is current, and returns whether it is now. A failure is logged.
+    /// Writes the counts to the file if they have changed. Returns whether the file is up to date; a failure is logged.
     pub(crate) async fn save(&self) -> bool {
         let mut saved = self.saved.lock().await;
         let counts = self.counts.lock().clone();
@@ -102,6 +102,7 @@ impl AnswerObserver for ClientRequestCounter {
         if error_codes.is_empty() && reasons.is_empty() {
             return;
         }
+
         let client = describe_client(client.address.ip(), Some(&client.principal));
         let mut counts = self.counts.lock();
         for code in error_codes {

@@ -33,28 +33,28 @@ fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
         (PostMigration, vec![], Ok(())),
         (Migration, vec![], Err("nothing was handed over")),
         // It may have been unreachable since before the end, so what Kafka's log has counts.
-        (PostMigration, vec![leads(KafkasLog::ExtendsOurs), ControllerProbe::KafkaNonLeader], Ok(())),
-        (Migration, vec![ControllerProbe::KafkaNonLeader, leads(KafkasLog::ExtendsOurs)], Ok(())),
-        (Migration, vec![leads(KafkasLog::ExtendsOurs), silent()], Ok(())),
-        (PostMigration, vec![leads(KafkasLog::ExtendsOurs), ControllerProbe::Ours], Ok(())),
+        (PostMigration, vec![leads(LogComparison::ExtendsOurs), ControllerProbe::KafkaNonLeader], Ok(())),
+        (Migration, vec![ControllerProbe::KafkaNonLeader, leads(LogComparison::ExtendsOurs)], Ok(())),
+        (Migration, vec![leads(LogComparison::ExtendsOurs), silent()], Ok(())),
+        (PostMigration, vec![leads(LogComparison::ExtendsOurs), ControllerProbe::Ours], Ok(())),
         (
             PostMigration,
-            vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader],
+            vec![leads(LogComparison::LacksOurEnd), ControllerProbe::KafkaNonLeader],
             Err("lacks records that are in this directory"),
         ),
         (
             Migration,
-            vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader],
+            vec![leads(LogComparison::LacksOurEnd), ControllerProbe::KafkaNonLeader],
             Err("lacks records that are in this directory"),
         ),
         (
             PostMigration,
-            vec![leads(KafkasLog::OfAnotherCluster), ControllerProbe::KafkaNonLeader],
+            vec![leads(LogComparison::OfAnotherCluster), ControllerProbe::KafkaNonLeader],
             Err("leads another cluster"),
         ),
         (
             PostMigration,
-            vec![ControllerProbe::KafkaLeader(ids(&[2]), KafkasLog::ExtendsOurs), silent()],
+            vec![ControllerProbe::KafkaLeader(ids(&[2]), LogComparison::ExtendsOurs), silent()],
             Err("by other voters"),
         ),
         // In the middle of dual-write, and of a hand-over.

@@ -106,9 +106,9 @@ pub(super) async fn authenticate(
     link: &mut BrokerLink,
     login: &SaslLogin,
     host: &str,
-    own: NodeId,
+    own_id: NodeId,
 ) -> Result<(), ChannelError> {
-    let mut exchange = SaslExchange { link, own };
+    let mut exchange = SaslExchange { link, own_id };
     let (lifetime, method) = match login {
         SaslLogin::Password(credentials) => {
             let lifetime = exchange.log_in_with_password(credentials).await;
@@ -117,23 +117,24 @@ pub(super) async fn authenticate(
         SaslLogin::Kerberos(initiator) => (exchange.log_in_with_kerberos(initiator, host).await, GSSAPI.to_owned()),
         SaslLogin::OAuth(tokens) => (exchange.log_in_with_oauth(tokens).await, OAUTHBEARER.to_owned()),
     };
-    let lifetime = lifetime.map_err(|trouble| trouble.with_context(&format!("SASL {method}")))?;
+    let lifetime = lifetime.map_err(|error| error.with_context(&format!("SASL {method}")))?;
+
     // As in Kafka's clients, the session counts as expired at 85% of its lifetime, so that requests in flight are still
     // answered.
-    link.session_expires_at = lifetime.map(|lifetime| Instant::now() + lifetime * 17 / 20);
+    link.session_expires_at = lifetime.map(|lifetime| Instant::now() + lifetime * 85 / 100);
     Ok(())
 }
 
 /// The messages of one authentication.
 struct SaslExchange<'a> {
     link: &'a mut BrokerLink,
-    own: NodeId,
+    own_id: NodeId,
 }
 
 impl SaslExchange<'_> {
     async fn negotiate_mechanism(&mut self, mechanism: &str) -> Result<(), ChannelError> {
         let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
-        let answer = self.link.ask(&request, HANDSHAKE_VERSION, self.own).await?;
+        let answer = self.link.ask(&request, HANDSHAKE_VERSION, self.own_id).await?;
         match ResponseError::try_from_code(answer.error_code) {
             None => Ok(()),
             Some(ResponseError::UnsupportedSaslMechanism) => {
@@ -150,7 +151,7 @@ impl SaslExchange<'_> {
     /// Sends one message. Returns the response, and how long the broker lets the session last.
     async fn send_message(&mut self, message: Vec<u8>) -> Result<(Bytes, Option<Duration>), ChannelError> {
         let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-        let answer = self.link.ask(&request, AUTHENTICATE_VERSION, self.own).await?;
+        let answer = self.link.ask(&request, AUTHENTICATE_VERSION, self.own_id).await?;
         if let Some(error) = ResponseError::try_from_code(answer.error_code) {
             let message =
                 answer.error_message.as_deref().map(|message| format!(", {}", excerpt(message))).unwrap_or_default();
@@ -177,20 +178,23 @@ impl SaslExchange<'_> {
         host: &str,
     ) -> Result<Option<Duration>, ChannelError> {
         self.negotiate_mechanism(GSSAPI).await?;
+
         let (ticket, pending_login) = initiator.begin(host).await?;
-        let (reply, _) = self.send_message(ticket).await.inspect_err(|trouble| {
-            if matches!(trouble, ChannelError::Refused(_)) {
+        let (reply, _) = self.send_message(ticket).await.inspect_err(|error| {
+            if matches!(error, ChannelError::Refused(_)) {
                 initiator.forget(host);
             }
         })?;
         let context = pending_login.check_reply(&reply).map_err(ChannelError::refused)?;
+
+        // Agree with the broker that there is no security layer.
         let (offer, _) = self.send_message(Vec::new()).await?;
         let choice = context.choose(&offer).map_err(ChannelError::refused)?;
         let (_, lifetime) = self.send_message(choice).await?;
         Ok(lifetime)
     }
 
-    /// RFC 7628. A broker refuses a token with a response that has no error code, but is not empty.
+    /// Logs in as in RFC 7628. A broker refuses a token with a response that has no error code, but is not empty.
     async fn log_in_with_oauth(&mut self, tokens: &TokenSupplier) -> Result<Option<Duration>, ChannelError> {
         self.negotiate_mechanism(OAUTHBEARER).await?;
         let (refusal, lifetime) = self.send_message(tokens.build_message().await?).await?;
@@ -198,11 +202,11 @@ impl SaslExchange<'_> {
             return Ok(lifetime);
         }
         tokens.forget().await;
-        let said = excerpt(&String::from_utf8_lossy(&refusal));
-        Err(ChannelError::Refused(format!("the broker refuses the token with {said}: its log has the reason")))
+        let reason = excerpt(&String::from_utf8_lossy(&refusal));
+        Err(ChannelError::Refused(format!("the broker refuses the token with {reason}: its log has the reason")))
     }
 
-    /// RFC 4616, without an authorization identity.
+    /// Logs in as in RFC 4616, without an authorization identity.
     async fn log_in_with_plain(&mut self, user: &str, password: &Secret) -> Result<Option<Duration>, ChannelError> {
         if user.contains('\0') || password.expose().contains('\0') {
             return Err(ChannelError::Refused("a user or password can't contain a zero byte".to_owned()));
@@ -221,12 +225,14 @@ impl SaslExchange<'_> {
         let mut nonce = [0; 24];
         getrandom::fill(&mut nonce).map_err(|error| format!("no random number is available: {error}"))?;
         let scram = ScramClient { hash, user: user.to_owned(), nonce: STANDARD.encode(nonce) };
-        let (challenge, _) = self.send_message(scram.first()).await?;
+        let (challenge, _) = self.send_message(scram.first_message()).await?;
+
+        // The broker chooses the number of iterations, so the proof can be slow to compute. It must not delay requests
+        // to other brokers.
         let password = password.clone();
-        // The broker chooses the number of iterations, so this can be slow. It must not delay requests to other
-        // brokers.
         let proving = tokio::task::spawn_blocking(move || scram.prove(&challenge, password.expose()));
         let proof = proving.await.map_err(|error| error.to_string())?.map_err(ChannelError::refused)?;
+
         let (answer, lifetime) = self.send_message(proof.message.clone()).await?;
         proof.check(&answer).map_err(ChannelError::refused)?;
         Ok(lifetime)

@@ -59,7 +59,9 @@ impl TokenSupplier {
         let token = match &self.source {
             TokenOrigin::File(file) => std::fs::read_to_string(file)
                 .map_err(|error| error.to_string())
-                .and_then(|text| token_in(&text).ok_or_else(|| "it must contain the token and nothing else".to_owned()))
+                .and_then(|text| {
+                    parse_token(&text).ok_or_else(|| "it must contain the token and nothing else".to_owned())
+                })
                 .map_err(|why| format!("there is no token in {}: {why}", file.display()))?,
             TokenOrigin::Provider(provider) => provider.fetch_token().await?,
         };
@@ -76,7 +78,7 @@ impl TokenSupplier {
 }
 
 /// The token, if the text has the form of one (RFC 6750, 2.1).
-pub(super) fn token_in(text: &str) -> Option<Secret> {
+pub(super) fn parse_token(text: &str) -> Option<Secret> {
     let text = text.trim();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte);
     if text.is_empty() || !text.bytes().all(is_allowed) {

@@ -16,7 +16,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 
 use super::excerpt;
-use super::oauth::{token_in, unverified_claims};
+use super::oauth::{parse_token, unverified_claims};
 use crate::client::{BrokerFiles, ChannelSecurity};
 use crate::error::ChannelError;
 
@@ -59,14 +59,14 @@ pub(super) struct ProviderClient {
     endpoint: ListenerEndpoint,
     security: ChannelSecurity,
     /// The cached token. The lock is held during a request, so that concurrent logins at all brokers share one request.
-    last: Mutex<Option<GrantedToken>>,
+    cached: Mutex<Option<GrantedToken>>,
 }
 
 #[derive(Debug)]
 struct GrantedToken {
     token: Secret,
     /// From this time on, a new token is requested. The old one is still usable until `expires_at`.
-    replaced_at: SystemTime,
+    refresh_at: SystemTime,
     expires_at: SystemTime,
 }
 
@@ -75,20 +75,20 @@ impl ProviderClient {
         const FORM: &str =
             "sasl.oauthbearer.token.endpoint.url must be https://HOST/PATH, http://HOST/PATH or file:PATH";
         let url: Uri = provider.url.parse().map_err(|_| ConfigError::new(FORM))?;
-        let (tls, port) = match url.scheme_str() {
+        let (tls, default_port) = match url.scheme_str() {
             Some("https") => (true, 443),
             Some("http") => (false, 80),
             _ => return Err(ConfigError::new(FORM)),
         };
 
-        // A password in the address would appear in errors.
+        // Refuse `USER:PASSWORD@HOST`, because the password would appear in errors.
         let authority = url
             .authority()
             .filter(|authority| !authority.as_str().contains('@'))
             .ok_or_else(|| ConfigError::new(FORM))?;
         let endpoint = ListenerEndpoint {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
-            port: authority.port_u16().unwrap_or(port),
+            port: authority.port_u16().unwrap_or(default_port),
             security_protocol: SecurityProtocol { tls, sasl: false }.number(),
         };
 
@@ -104,7 +104,7 @@ impl ProviderClient {
             let files = BrokerFiles { authorities, identity: None, verify_host: true };
             security = security.with_tls(&files).map_err(ConfigError::new)?;
         }
-        Ok(Self { provider, url, endpoint, security, last: Mutex::default() })
+        Ok(Self { provider, url, endpoint, security, cached: Mutex::default() })
     }
 
     pub(super) async fn fetch_token(&self) -> Result<Secret, ChannelError> {
@@ -112,43 +112,46 @@ impl ProviderClient {
     }
 
     async fn fetch_token_at(&self, now: SystemTime) -> Result<Secret, ChannelError> {
-        let mut last = self.last.lock().await;
-        if let Some(last) = last.as_ref().filter(|last| now < last.replaced_at) {
-            return Ok(last.token.clone());
+        let mut cached = self.cached.lock().await;
+        if let Some(cached) = cached.as_ref().filter(|cached| now < cached.refresh_at) {
+            return Ok(cached.token.clone());
         }
-        let granted = match tokio::time::timeout(ANSWERED_WITHIN, self.ask()).await {
+
+        let granted = match tokio::time::timeout(ANSWERED_WITHIN, self.request_token()).await {
             Ok(Ok((status, body))) => parse_token_response(status, &body, now),
             Ok(Err(error)) => Err(error.to_string().into()),
             Err(_) => Err(format!("it does not answer within {} s", ANSWERED_WITHIN.as_secs()).into()),
         };
         match granted {
-            Ok(granted) => Ok(last.insert(granted).token.clone()),
+            Ok(granted) => Ok(cached.insert(granted).token.clone()),
             // If the provider is down, keep using the cached token, because brokers accept it until it expires.
-            Err(ChannelError::Transient(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
-                Ok(last.token.clone())
+            Err(ChannelError::Transient(_))
+                if let Some(cached) = cached.as_ref().filter(|cached| now < cached.expires_at) =>
+            {
+                Ok(cached.token.clone())
             }
-            Err(trouble) => Err(trouble.with_context(&format!("no token from {}", self.endpoint.host))),
+            Err(error) => Err(error.with_context(&format!("no token from {}", self.endpoint.host))),
         }
     }
 
     pub(super) async fn forget(&self) {
-        *self.last.lock().await = None;
+        *self.cached.lock().await = None;
     }
 
     /// Sends the HTTP request for a token. Redirects are not followed, because their target would get the client
     /// secret.
-    async fn ask(&self) -> Result<(StatusCode, Bytes), Box<dyn std::error::Error + Send + Sync>> {
+    async fn request_token(&self) -> Result<(StatusCode, Bytes), Box<dyn std::error::Error + Send + Sync>> {
         let TokenProvider { client_id, client_secret, scope, .. } = &self.provider;
         let form = form_urlencoded::Serializer::new(String::new())
             .append_pair("grant_type", "client_credentials")
             .extend_pairs(scope.iter().map(|scope| ("scope", scope)))
             .finish();
-        let account = STANDARD.encode(format!("{client_id}:{}", client_secret.expose()));
+        let credentials = STANDARD.encode(format!("{client_id}:{}", client_secret.expose()));
         let path = self.url.path_and_query().map_or("/", |path| path.as_str());
         let host = self.url.authority().map_or("", |authority| authority.as_str());
         let request = Request::post(path)
             .header(header::HOST, host)
-            .header(header::AUTHORIZATION, format!("Basic {account}"))
+            .header(header::AUTHORIZATION, format!("Basic {credentials}"))
             .header(header::ACCEPT, "application/json")
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(Full::new(Bytes::from(form)))?;
@@ -177,16 +180,19 @@ fn parse_token_response(status: StatusCode, body: &[u8], now: SystemTime) -> Res
             "it answers {status}{code}: check the URL, clientId, clientSecret and scope"
         )));
     }
-    let token = answer["access_token"].as_str().and_then(token_in);
+
+    let token = answer["access_token"].as_str().and_then(parse_token);
     let token =
         token.ok_or_else(|| ChannelError::Refused("its answer has no access_token: check the URL".to_owned()))?;
+
     let seconds_from_claims = || {
-        unverified_claims(token.expose())?["exp"].as_u64()?.checked_sub(now.duration_since(UNIX_EPOCH).ok()?.as_secs())
+        let expiry = unverified_claims(token.expose())?["exp"].as_u64()?;
+        expiry.checked_sub(now.duration_since(UNIX_EPOCH).ok()?.as_secs())
     };
     let seconds =
         answer["expires_in"].as_u64().or_else(seconds_from_claims).unwrap_or_default().min(LIFETIME_SECONDS_MAX);
     let lifetime = Duration::from_secs(seconds);
-    Ok(GrantedToken { token, replaced_at: now + lifetime * 4 / 5, expires_at: now + lifetime })
+    Ok(GrantedToken { token, refresh_at: now + lifetime * 4 / 5, expires_at: now + lifetime })
 }
 
 #[cfg(test)]
@@ -211,8 +217,8 @@ mod tests {
         ] {
             let outcome = match parse_token_response(StatusCode::from_u16(status).unwrap(), body.as_bytes(), UNIX_EPOCH)
             {
-                Ok(it) => format!("for {} s", it.replaced_at.duration_since(UNIX_EPOCH).unwrap().as_secs()),
-                Err(trouble) => format!("{trouble:?}"),
+                Ok(it) => format!("for {} s", it.refresh_at.duration_since(UNIX_EPOCH).unwrap().as_secs()),
+                Err(error) => format!("{error:?}"),
             };
             assert!(outcome.contains(expected) && !outcome.contains("hunter2"), "{body}: {outcome}");
         }

@@ -48,10 +48,11 @@ impl fmt::Debug for ScramProof {
 
 impl ScramClient {
     /// The first message.
-    pub(super) fn first(&self) -> Vec<u8> {
+    pub(super) fn first_message(&self) -> Vec<u8> {
         format!("{HEADER}{}", self.first_bare()).into_bytes()
     }
 
+    /// The first message without its header: `client-first-message-bare` in RFC 5802.
     fn first_bare(&self) -> String {
         let user = self.user.replace('=', "=3D").replace(',', "=2C");
         format!("n={user},r={}", self.nonce)
@@ -67,7 +68,8 @@ impl ScramClient {
         let salt = part("s=")?;
         let iterations = part("i=")?;
 
-        if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
+        let extends_our_nonce = nonce.strip_prefix(&self.nonce).is_some_and(|added| !added.is_empty());
+        if !extends_our_nonce {
             return Err(ChannelError::refused(
                 "the broker's nonce does not begin with ours: this may be a replay of an old session",
             ));
@@ -134,7 +136,7 @@ mod tests {
     #[test]
     fn the_published_conversation_is_had_word_for_word() {
         let scram = scram("user");
-        assert_eq!(scram.first(), format!("n,,n=user,r={NONCE}").as_bytes());
+        assert_eq!(scram.first_message(), format!("n,,n=user,r={NONCE}").as_bytes());
         let proof = scram.prove(CHALLENGE.as_bytes(), "pencil").unwrap();
         assert_eq!(str::from_utf8(&proof.message).unwrap(), LAST);
         proof.check(ANSWER.as_bytes()).unwrap();
@@ -180,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_user_with_signs_of_the_format_is_escaped_and_nothing_is_shown() {
-        assert_eq!(scram("a=b,c").first(), format!("n,,n=a=3Db=2Cc,r={NONCE}").as_bytes());
+        assert_eq!(scram("a=b,c").first_message(), format!("n,,n=a=3Db=2Cc,r={NONCE}").as_bytes());
         let proof = scram("user").prove(CHALLENGE.as_bytes(), "pencil").unwrap();
         assert_eq!(format!("{proof:?}"), "Proof([redacted])");
     }

@@ -1,4 +1,4 @@
-//! Asks a broker whose OAuth token a client has shown.
+//! Asks a broker who owns the OAuth token that a client has presented.
 //!
 //! A controller validates no token itself, because only the brokers know which keys, claims and plugins apply. But a
 //! login may include an authorization id, and a broker accepts it only if that id is the token's principal. Otherwise
@@ -24,9 +24,10 @@ pub(crate) async fn ask_token_owner(
 ) -> Result<Option<String>, ChannelError> {
     let Some((guess, message)) = with_guess(message) else { return Ok(None) };
     let mut link = BrokerLink::new(broker);
-    SaslExchange { link: &mut link, own: NodeId::NONE }.negotiate_mechanism(OAUTHBEARER).await?;
+    SaslExchange { link: &mut link, own_id: NodeId::NONE }.negotiate_mechanism(OAUTHBEARER).await?;
     let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-    Ok(owner(&guess, &link.ask(&request, AUTHENTICATE_VERSION, NodeId::NONE).await?))
+    let answer = link.ask(&request, AUTHENTICATE_VERSION, NodeId::NONE).await?;
+    Ok(parse_owner(&guess, &answer))
 }
 
 /// Guesses the token's user from its `sub` claim. Returns the guess, and the message with it as the authorization id.
@@ -42,7 +43,7 @@ fn with_guess(message: &[u8]) -> Option<(String, String)> {
 }
 
 /// The token's user: `guess` if the broker accepted the login, or else the principal that its error message names.
-fn owner(guess: &str, answer: &SaslAuthenticateResponse) -> Option<String> {
+fn parse_owner(guess: &str, answer: &SaslAuthenticateResponse) -> Option<String> {
     if answer.error_code == 0 {
         let is_confirmed = answer.auth_bytes.is_empty() && guess != NO_GUESS;
         return if is_confirmed { Some(guess.to_owned()) } else { None };
@@ -96,7 +97,7 @@ mod tests {
                 .with_error_code(code)
                 .with_auth_bytes(bytes.into())
                 .with_error_message(Some(text(message)));
-            assert_eq!(owner(guess, &answer).as_deref(), expected, "{answer:?}");
+            assert_eq!(parse_owner(guess, &answer).as_deref(), expected, "{answer:?}");
         }
     }
 }

@@ -28,12 +28,12 @@ const DECODED_MAX: i16 = 12;
 /// The newest version that is known to begin like [`DECODED_MAX`]: 13 only adds an error code at the end (KIP-1102).
 const KNOWN_MAX: i16 = 13;
 
-/// Rewrites the beginning of a Metadata response, so that it lists `own` as a broker and names it as the controller. A
-/// broker in KRaft mode may list `own` already, but names an arbitrary node as the controller.
+/// Rewrites the beginning of a Metadata response, so that it lists `controller` as a broker and names it as the
+/// controller. A broker in KRaft mode may list it already, but names an arbitrary node as the controller.
 ///
 /// `start` begins at the correlation id, and need not include the topics, which may be too large to decode. Returns
 /// `None` if it ends too early, or the version is unknown.
-pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataResponseBroker) -> Option<Bytes> {
+pub(super) fn with_controller(start: &Bytes, version: i16, controller: &MetadataResponseBroker) -> Option<Bytes> {
     if version > KNOWN_MAX {
         return None;
     }
@@ -44,12 +44,12 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     // Before the brokers come the correlation id, an empty list of tagged fields, and the throttle time.
     let throttle_bytes = if version >= THROTTLE_SINCE { 4 } else { 0 };
     let prefix = take(&mut rest, 4 + usize::from(is_flexible) + throttle_bytes)?;
-    let count = if is_flexible { varint(&mut rest)?.checked_sub(1)? } else { rest.try_get_u32().ok()? };
+    let count = if is_flexible { read_varint(&mut rest)?.checked_sub(1)? } else { rest.try_get_u32().ok()? };
     let mut brokers = Vec::new();
     for _ in 0..count {
         brokers.push(MetadataResponseBroker::decode(&mut rest, version).ok()?);
     }
-    brokers.retain(|broker| broker.node_id != own.node_id);
+    brokers.retain(|broker| broker.node_id != controller.node_id);
 
     let count = u32::try_from(brokers.len()).ok()?;
     let mut changed = prefix.to_vec();
@@ -62,23 +62,26 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     for broker in &brokers {
         broker.encode(&mut changed, version).ok()?;
     }
-    own.encode(&mut changed, version).ok()?;
+    controller.encode(&mut changed, version).ok()?;
 
     // Copy the cluster id.
     if version >= CLUSTER_ID_SINCE {
         let mut after = rest.clone();
-        let length = match is_flexible {
-            true => varint(&mut after)?.saturating_sub(1) as usize,
-            false => usize::try_from(after.try_get_i16().ok()?).unwrap_or(0),
+        let id_bytes = if is_flexible {
+            read_varint(&mut after)?.saturating_sub(1) as usize
+        } else {
+            usize::try_from(after.try_get_i16().ok()?).unwrap_or(0)
         };
-        let with_length = rest.len() - after.len() + length;
-        changed.put(take(&mut rest, with_length)?);
+        let length_bytes = rest.len() - after.len();
+        changed.put(take(&mut rest, length_bytes + id_bytes)?);
     }
+
     // Replace the controller id.
     if version >= CONTROLLER_SINCE {
         take(&mut rest, 4)?;
-        changed.put_i32(own.node_id.0);
+        changed.put_i32(controller.node_id.0);
     }
+
     changed.put(rest);
     Some(changed.into())
 }
@@ -86,7 +89,9 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
 /// Returns the header if `frame` is a Metadata request for the brokers alone: no topics, and no authorized operations.
 pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
     // In version 0 an empty list means all topics.
-    let version = super::metadata_version(frame).filter(|version| (1..=KNOWN_MAX).contains(version))?.min(DECODED_MAX);
+    let version = super::metadata_version(frame).filter(|version| (1..=KNOWN_MAX).contains(version))?;
+    let version = version.min(DECODED_MAX);
+
     let mut bytes = CheckedBytes::new(frame.clone());
     let header = RequestHeader::decode(&mut bytes, MetadataRequest::header_version(version)).ok()?;
     let request: MetadataRequest = decode_request(bytes.into_rest(), version).ok()?;
@@ -118,7 +123,7 @@ fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
     Some(bytes.split_to(count))
 }
 
-fn varint(bytes: &mut Bytes) -> Option<u32> {
+fn read_varint(bytes: &mut Bytes) -> Option<u32> {
     let mut reader = SliceReader::new(bytes);
     let value = reader.uvarint().ok()?;
     let length = reader.offset();

@@ -12,8 +12,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::own_settings::is_only_about;
 use super::scope::RequestScope;
 use super::{
-    RelayTargets, RequestTarget, assumed_versions, is_controller_api, leave_to_brokers, merge_api_versions,
-    route_request,
+    RelayTargets, RequestTarget, assumed_versions, is_controller_api, merge_api_versions,
+    refuse_if_brokers_classes_needed, route_request,
 };
 use crate::convert::text;
 use crate::error::ConnectionError;
@@ -58,7 +58,7 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
                 exchange.serve(&mut caller, pending).await?;
             }
             request if is_controller_api(request.key()) => {
-                leave_to_brokers(request, &caller.principal, relay_targets)
+                refuse_if_brokers_classes_needed(request, &caller.principal, relay_targets)
                     .inspect_err(|_| exchange.note_not_relayed(&bytes, &caller))?;
                 exchange.serve(&mut caller, pending).await?;
             }
@@ -91,7 +91,7 @@ pub(super) async fn answer_without_broker(frame: &Bytes, relay_targets: &dyn Rel
 /// The response, if `frame` asks for a list that tools collect from every node. A controller has no groups, transactions
 /// or replicas.
 pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
-    fn empty<R: Encodable + HeaderVersion + Message>(
+    fn encode_list<R: Encodable + HeaderVersion + Message>(
         list: &R,
         version: i16,
         correlation_id: &[u8],
@@ -109,17 +109,18 @@ pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
     if RequestScope::of_frame(frame) != RequestScope::NodeInventory {
         return None;
     }
+
     let (key, rest) = frame.split_first_chunk()?;
     let (version, rest) = rest.split_first_chunk()?;
     let version = i16::from_be_bytes(*version);
     let correlation_id = rest.get(..4)?;
     match ApiKey::try_from(i16::from_be_bytes(*key)).ok()? {
-        ApiKey::ListGroups => empty(&ListGroupsResponse::default(), version, correlation_id),
-        ApiKey::ListTransactions => empty(&ListTransactionsResponse::default(), version, correlation_id),
+        ApiKey::ListGroups => encode_list(&ListGroupsResponse::default(), version, correlation_id),
+        ApiKey::ListTransactions => encode_list(&ListTransactionsResponse::default(), version, correlation_id),
         ApiKey::DescribeLogDirs => {
             // Kafka's clients take a response without any directory for a refusal.
             let directory = DescribeLogDirsResult::default().with_log_dir(text("(controller)"));
-            empty(&DescribeLogDirsResponse::default().with_results(vec![directory]), version, correlation_id)
+            encode_list(&DescribeLogDirsResponse::default().with_results(vec![directory]), version, correlation_id)
         }
         _ => None,
     }

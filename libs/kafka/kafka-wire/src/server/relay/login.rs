@@ -34,9 +34,11 @@ pub(super) enum SessionEnd {
 impl SessionEnd {
     /// `has_expiry` is true for a credential that is valid for a limited time.
     fn of(answer: &SaslAuthenticateResponse, version: i16, has_expiry: bool) -> Self {
+        // Version 0 has no field for the session's lifetime.
+        if version == 0 {
+            return Self::Undisclosed;
+        }
         match u64::try_from(answer.session_lifetime_ms) {
-            // Version 0 has no field for it.
-            _ if version == 0 => Self::Undisclosed,
             Ok(millis @ 1..) => match Instant::now().checked_add(Duration::from_millis(millis)) {
                 Some(end) => Self::At(end),
                 None => Self::Never,
@@ -77,11 +79,9 @@ impl LoginProgress {
         answer: &Bytes,
         relay_targets: &dyn RelayTargets,
     ) -> Result<Self, ConnectionError> {
+        let may_begin_login = matches!(self, Self::NotYet | Self::Authenticated(..));
         let (message, answer) = match request {
-            // The error code follows the correlation id.
-            Request::SaslHandshake(handshake)
-                if matches!(self, Self::NotYet | Self::Authenticated(..)) && answer.get(4..6) == Some(&[0, 0]) =>
-            {
+            Request::SaslHandshake(handshake) if may_begin_login && is_handshake_accepted(answer) => {
                 return Ok(Self::MechanismAgreed(handshake.mechanism.to_string()));
             }
             Request::SaslAuthenticate(step) if let Some(answer) = decode_successful_response(answer, version) => {
@@ -96,11 +96,10 @@ impl LoginProgress {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
             Self::MechanismAgreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
                 let owner = ask_token_owner(relay_targets.connect().await?.stream, message).await;
-                owner
-                    .map_err(|why| {
-                        ConnectionError::new(format!("no broker could be asked who owns its OAuth token: {why}"))
-                    })?
-                    .map(|user| (ClientIdentity::User(user), 1))
+                let owner = owner.map_err(|why| {
+                    ConnectionError::new(format!("no broker could be asked who owns its OAuth token: {why}"))
+                })?;
+                owner.map(|user| (ClientIdentity::User(user), 1))
             }
             Self::MechanismAgreed(mechanism) => claimed_identity(&mechanism, message),
             Self::Authenticating(identity, responses_left) => Some((identity, responses_left)),
@@ -170,6 +169,11 @@ impl LoginProgress {
     }
 }
 
+/// Whether a response to SaslHandshake has the error code 0, which follows the four bytes of the correlation id.
+fn is_handshake_accepted(answer: &[u8]) -> bool {
+    answer.get(4..6) == Some(&[0, 0])
+}
+
 fn decode_successful_response(answer: &Bytes, version: i16) -> Option<SaslAuthenticateResponse> {
     // It begins with a correlation id, followed by tags if the version is flexible.
     let header_bytes = if version >= 2 { 5 } else { 4 };
@@ -190,8 +194,8 @@ fn claimed_identity(mechanism: &str, message: &[u8]) -> Option<(ClientIdentity, 
     // RFC 5802: n,,n=user,r=nonce, and extensions. Kafka's extension marks the name as the id of a delegation token.
     let mut fields = message.split(',').skip(2);
     let name = fields.next()?.strip_prefix("n=")?.replace("=2C", ",").replace("=3D", "=");
-    let marks: Vec<_> = fields.filter(|field| field.to_ascii_lowercase().contains("tokenauth=")).collect();
-    match marks[..] {
+    let token_extensions: Vec<_> = fields.filter(|field| field.to_ascii_lowercase().contains("tokenauth=")).collect();
+    match token_extensions[..] {
         [] | ["tokenauth=false"] => Some((ClientIdentity::User(name), 2)),
         ["tokenauth=true"] => Some((ClientIdentity::Token(name, None), 2)),
         // The extension is ambiguous. If the broker read it differently than we do, we would take a user for a token's

@@ -39,28 +39,30 @@ pub(super) struct RedirectedRequest {
     /// What is sent to the broker.
     pub(super) frame: Bytes,
     version: i16,
-    own: NodeId,
+    own_id: NodeId,
     broker: NodeId,
 }
 
 impl RedirectedRequest {
-    /// Returns `None` unless `frame` asks for the settings of `own`. A request that also names the broker is not
+    /// Returns `None` unless `frame` asks for the settings of `own_id`. A request that also names the broker is not
     /// redirected, because the two results could not be told apart.
-    pub(super) fn of(frame: &Bytes, own: NodeId, broker: NodeId) -> Option<Self> {
+    pub(super) fn of(frame: &Bytes, own_id: NodeId, broker: NodeId) -> Option<Self> {
         let (context, Request::DescribeConfigs(mut request)) = Request::read(frame.clone()).ok()? else { return None };
-        let names = |id| request.resources.iter().any(|resource| names_node(resource, id));
-        if !names(own) || names(broker) {
+        let asks_about = |id| request.resources.iter().any(|resource| names_node(resource, id));
+        if !asks_about(own_id) || asks_about(broker) {
             return None;
         }
-        for resource in request.resources.iter_mut().filter(|resource| names_node(resource, own)) {
+
+        for resource in request.resources.iter_mut().filter(|resource| names_node(resource, own_id)) {
             resource.resource_name = text(&broker.to_string());
         }
+
         let version = context.version;
         let mut bytes = BytesMut::new();
         let header_version = DescribeConfigsRequest::header_version(version);
         let header = RequestHeader::decode(&mut CheckedBytes::new(frame.clone()), header_version).ok()?;
         header.encode(&mut bytes, header_version).and_then(|()| request.encode(&mut bytes, version)).ok()?;
-        Some(Self { frame: bytes.freeze(), version, own, broker })
+        Some(Self { frame: bytes.freeze(), version, own_id, broker })
     }
 
     /// The broker's response with the controller's id in it; `None` if it is incomplete.
@@ -70,21 +72,22 @@ impl RedirectedRequest {
         let header = ResponseHeader::decode(&mut rest, header_version).ok()?;
         let mut body = decode_response::<DescribeConfigsRequest>(rest.into_rest(), self.version).ok()?;
 
-        let own = text(&self.own.to_string());
+        let own_id = text(&self.own_id.to_string());
         let broker = text(&self.broker.to_string());
         for result in &mut body.results {
             if is_of_one_node(result.resource_type) && result.resource_name == broker {
-                result.resource_name = own.clone();
+                result.resource_name = own_id.clone();
                 if result.resource_type == BROKER_LOGGER_RESOURCE {
                     result.configs.clear();
                 }
                 for config in &mut result.configs {
                     if matches!(config.name.as_str(), "broker.id" | "node.id") {
-                        config.value = Some(own.clone());
+                        config.value = Some(own_id.clone());
                     }
                 }
             }
         }
+
         let mut bytes = BytesMut::new();
         header.encode(&mut bytes, header_version).and_then(|()| body.encode(&mut bytes, self.version)).ok()?;
         Some(bytes.freeze())

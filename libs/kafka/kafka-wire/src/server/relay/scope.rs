@@ -5,7 +5,7 @@ use kafka_protocol::messages::ApiKey;
 
 /// No request has a version this high. The check is needed because a raw SASL token, as sent in the oldest protocol,
 /// has no header, but may happen to begin with a valid API key.
-const VERSIONS_MAX: u16 = 32;
+const VERSION_EXCLUSIVE: u16 = 32;
 
 /// What a request is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl RequestScope {
             return Self::Cluster;
         };
         match ApiKey::try_from(i16::from_be_bytes([key_high, key_low])) {
-            Ok(key) if u16::from_be_bytes([version_high, version_low]) < VERSIONS_MAX => Self::of(key),
+            Ok(key) if u16::from_be_bytes([version_high, version_low]) < VERSION_EXCLUSIVE => Self::of(key),
             _ => Self::Cluster,
         }
     }

@@ -38,7 +38,7 @@ impl BrokerHost<'_> {
     /// The Java that the new release will get.
     ///
     /// # Errors
-    /// The machine has none that may be run.
+    /// The machine has no Java that is recent enough and safe to run.
     pub fn java(&self) -> Result<launch::JavaRuntime, Failure> {
         self.release.java.clone()
     }
@@ -82,6 +82,7 @@ impl BrokerHost<'_> {
             brokers.add_options.contains(option)
                 || option.split('=').next().and_then(|name| process.find_option(name)).is_none()
         });
+
         let environment_file = format!("{}/{ENVIRONMENT_FILE}", brokers.directory_of(self.id));
         let target = LaunchTarget {
             release: &brokers.release,
@@ -101,7 +102,8 @@ impl BrokerHost<'_> {
 
     fn describe_service(&self, programs: Vec<String>, output: &ScriptOutput) -> Option<BrokerService> {
         let supplied = ProcessContext::parse(&output.text("environ"), &output.text("status"));
-        // The service can only stop a neighbour if that has the same user, or if the service runs as root.
+        // Another Kafka server on the machine only counts if this service could stop it, because both have the same
+        // user, or because this service runs as root.
         let has_neighbours =
             output.text("neighbours").lines().any(|neighbour| neighbour == "same-user" || supplied.user == "root");
         Some(BrokerService {
@@ -120,8 +122,8 @@ impl BrokerHost<'_> {
         })
     }
 
-    /// Runs the smoke test of a launch, and adds the findings of both to `faults`. Returns the command line that the
-    /// start script has built.
+    /// Runs the smoke test of a launch, and adds the findings of the launch's plan and of the test to `faults`. Returns
+    /// the command line that the start script has built.
     pub(crate) async fn try_launch(
         &self,
         launch: &BrokerLaunch,

@@ -11,18 +11,29 @@ use crate::hosts::BrokerHost;
 
 /// The differences between a broker's old and new settings, as lines for the operator.
 pub fn describe_settings_changes(old: &Properties, new: &Properties) -> Vec<String> {
-    let list = |sign, these: &Properties, others: &Properties| -> Vec<_> {
-        let render = |(key, value)| match key {
-            "broker.id" | "node.id" => format!("  {sign} {key}=ID"),
-            _ if is_sensitive(ConfigResourceType::Broker, key) => format!("  {sign} {key}=..."),
-            _ => format!("  {sign} {key}={value}"),
-        };
-        these.iter().filter(|(key, value)| others.get(key) != Some(value)).map(render).collect()
-    };
-    let mut lines = list('-', old, new);
-    lines.extend(list('+', new, old));
+    let mut lines = list_differing_settings('-', old, new);
+    lines.extend(list_differing_settings('+', new, old));
     // Sort by key. The first four characters are the indentation and the sign.
     lines.sort_by_cached_key(|line| line[4..].split('=').next().map(str::to_owned));
+    lines
+}
+
+/// A line that begins with `sign` for each of `settings` that is missing from `others`, or has a different value there.
+fn list_differing_settings(sign: char, settings: &Properties, others: &Properties) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (key, value) in settings.iter() {
+        if others.get(key) == Some(value) {
+            continue;
+        }
+        let shown = if key == "broker.id" || key == "node.id" {
+            "ID"
+        } else if is_sensitive(ConfigResourceType::Broker, key) {
+            "..."
+        } else {
+            value
+        };
+        lines.push(format!("  {sign} {key}={shown}"));
+    }
     lines
 }
 
@@ -92,6 +103,7 @@ pub(crate) fn describe_changes(
         }
     }
 
+    // Replace this broker's host and id with `HOST` and `ID`.
     let generalize = |line: &String| {
         let paths = [&brokers.directory, &brokers.config].into_iter().chain(&brokers.service);
         let line = line.replace(&format!("://{}:", host.host()), "://HOST:");

@@ -15,6 +15,9 @@ use crate::hosts::units::locate_kafka_unit;
 use crate::machine::{InstalledRelease, encode, encode_command};
 use crate::setup::{ControllerPort, FILE_NAME};
 
+/// The exporter's port in a smoke test. With port 0 the operating system chooses a free one.
+const ANY_FREE_PORT: u16 = 0;
+
 /// The service of Kafka's controller, ready to be tried or written.
 struct DerivedService {
     /// The files that the service needs, by their names.
@@ -25,6 +28,40 @@ struct DerivedService {
     has_exporter: bool,
     /// Whether the controllers' user has been created.
     has_user: bool,
+}
+
+impl DerivedService {
+    /// The machine and the path from which the service's exporter is copied, if it has one.
+    fn exporter_origin(&self) -> Option<&String> {
+        match &self.monitoring.exporter {
+            Some(found) if self.has_exporter => Some(&found.origin),
+            _ => None,
+        }
+    }
+
+    /// Adds to `facts` which parts of the brokers' monitoring the controller will inherit, and which it will not.
+    fn add_monitoring_facts(&self, facts: &mut MachineFacts) {
+        if let Some(origin) = self.exporter_origin() {
+            facts.changes.push(format!("new copy of {origin}, the exporter that {FILE_NAME} names"));
+        }
+
+        if self.monitoring.logs_allowed_operations {
+            facts.changes.push("Kafka's controller will log allowed operations, as the brokers do".to_owned());
+            facts.faults.push(MachineFault::LaunchChanges {
+                cause: "the brokers log allowed operations, but until the hand-over the controllers don't log those that they allow".to_owned(),
+                remedy: "if you need a record of each change of topics, configs and ACLs, have your administrators pause for the migration".to_owned(),
+            });
+        }
+
+        for cause in &self.monitoring.read_failures {
+            facts.faults.push(describe_unread_broker(cause));
+        }
+        if let Some(exporter) = &self.monitoring.exporter
+            && !self.has_exporter
+        {
+            facts.faults.push(describe_exporter_left_out(exporter));
+        }
+    }
 }
 
 fn describe_exporter_left_out(found: &FoundExporter) -> MachineFault {
@@ -58,6 +95,7 @@ impl ControllerHost<'_> {
         if search.is_empty() {
             return Ok(());
         }
+
         let search = shell_command!("{{ {}}} | emit open-parts", search);
         let open_parts = self.call("check who can change the files in add_options", search).await?.text("open-parts");
         let Some(part) = open_parts.lines().next() else { return Ok(()) };
@@ -89,19 +127,20 @@ impl ControllerHost<'_> {
         self.require_protected_files(&added_options).await?;
         let monitoring = self.find_monitoring().await?;
         let exporter_files =
-            monitoring.exporter.as_ref().and_then(|found| found.release_files(controllers.exporter.as_deref()));
+            monitoring.exporter.as_ref().and_then(|found| found.files_if_approved(controllers.exporter.as_deref()));
         let exporter = if exporter_files.is_some() { monitoring.exporter.as_ref() } else { None };
 
         let host = controllers.listen_host.as_deref().unwrap_or(self.host());
         let kerberos_config = self.file.locate_kerberos_config();
+        let is_kafka_4 = release
+            .version
+            .as_ref()
+            .is_some_and(|version| version.parse().is_ok_and(|version: KafkaRelease| version.is_4()));
         let launch = ControllerLaunch {
             id: self.id.0,
             user: &controllers.user,
             release: &self.file.brokers.release,
-            has_log4j_2: release
-                .version
-                .as_ref()
-                .is_some_and(|version| version.parse().is_ok_and(|version: KafkaRelease| version.is_4())),
+            has_log4j_2: is_kafka_4,
             java_home: &release.java.clone()?.home,
             config: &controllers.kafka_file(self.id),
             folder,
@@ -141,31 +180,11 @@ impl ControllerHost<'_> {
         release: &InstalledRelease,
         facts: &mut MachineFacts,
     ) -> Result<(), Failure> {
-        let Some(service) = self.derive_service(release, ".", 0, 0).await? else { return Ok(()) };
-        let origin = match &service.monitoring.exporter {
-            Some(found) if service.has_exporter => Some(&found.origin),
-            _ => None,
-        };
+        let Some(service) = self.derive_service(release, ".", ANY_FREE_PORT, 0).await? else { return Ok(()) };
+
         let why = match self.smoke_test_launch(&service).await? {
             SmokeTestOutcome::Launched(_) => {
-                facts
-                    .changes
-                    .extend(origin.map(|origin| format!("new copy of {origin}, the exporter that {FILE_NAME} names")));
-                if service.monitoring.logs_allowed_operations {
-                    facts.changes.push("Kafka's controller will log allowed operations, as the brokers do".to_owned());
-                    facts.faults.push(MachineFault::LaunchChanges {
-                        cause: "the brokers log allowed operations, but until the hand-over the controllers don't log those that they allow".to_owned(),
-                        remedy: "if you need a record of each change of topics, configs and ACLs, have your administrators pause for the migration".to_owned(),
-                    });
-                }
-                for cause in &service.monitoring.unread {
-                    facts.faults.push(describe_unread_broker(cause));
-                }
-                if let Some(exporter) = &service.monitoring.exporter
-                    && !service.has_exporter
-                {
-                    facts.faults.push(describe_exporter_left_out(exporter));
-                }
+                service.add_monitoring_facts(facts);
                 return Ok(());
             }
             SmokeTestOutcome::PortInUse => {
@@ -175,7 +194,7 @@ impl ControllerHost<'_> {
         };
         Err(Failure::blocked(format!("the smoke test of Kafka's controller failed on {}", self.host()))
             .why(why)
-            .whys(origin.map(|origin| format!("the smoke test used a copy of {origin}")))
+            .whys(service.exporter_origin().map(|origin| format!("the smoke test used a copy of {origin}")))
             .next(format!(
                 "the user {} must be able to read the release. Fix that there; or write your own {}, as in docs/guides/machines.md",
                 self.file.controllers.user,
@@ -197,7 +216,8 @@ impl ControllerHost<'_> {
         for (name, bytes) in &service.files {
             script = script.then(shell_command!("put \"$trial\"/{} \"$user_id\" 600 {}", name, encode(bytes)));
         }
-        // Our controller has these ports until the hand-over.
+
+        // The test must avoid these ports, because our controller listens on them until the hand-over.
         let ports = [ControllerPort::Peers, ControllerPort::Metrics].map(|port| controllers.port(port));
         let running = JavaProcess { ports: ports.into(), ..JavaProcess::default() };
         let variables = shell_command!("cd \"$trial\"; {} LOG_DIR=\"$trial/logs\"", service.variables);
@@ -219,6 +239,7 @@ impl ControllerHost<'_> {
         let Some(service) = self.derive_service(&release, folder, port, partitions).await? else {
             return Ok(Vec::new());
         };
+
         let mut steps = Vec::new();
         for (name, bytes) in service.files {
             steps.push(MachineStep::write(

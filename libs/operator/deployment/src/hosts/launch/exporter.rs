@@ -29,7 +29,7 @@ impl FoundExporter {
 
     /// The exporter's files by name, but only if `named`, the checksum in `zk2kraft.toml`, matches them. No other code
     /// is ever copied from a broker's machine.
-    pub(super) fn release_files(&self, named: Option<&str>) -> Option<[(&'static str, Vec<u8>); 2]> {
+    pub(super) fn files_if_approved(&self, named: Option<&str>) -> Option<[(&'static str, Vec<u8>); 2]> {
         if named != Some(&self.checksum()) {
             return None;
         }
@@ -44,7 +44,7 @@ pub(super) struct BrokerMonitoring {
     pub(super) exporter: Option<FoundExporter>,
     pub(super) logs_allowed_operations: bool,
     /// Why each broker that was asked before this one could not be read.
-    pub(super) unread: Vec<String>,
+    pub(super) read_failures: Vec<String>,
 }
 
 impl BrokerHost<'_> {
@@ -73,7 +73,7 @@ impl BrokerHost<'_> {
             logs_allowed_operations: logs_allowed_operations(
                 &Properties::from_latin1(&read("logging")).unwrap_or_default(),
             ),
-            unread: Vec::new(),
+            read_failures: Vec::new(),
         })
     }
 }
@@ -92,31 +92,31 @@ impl ControllerHost<'_> {
         brokers.sort_by_key(|(_, host)| *host != self.host());
 
         let mut others = Vec::new();
-        let mut unread = Vec::new();
+        let mut read_failures = Vec::new();
         for (id, _) in brokers {
             let reading = async { BrokerHost::read(self.file, NodeId(*id)).await?.read_monitoring().await };
             let found = match reading.await {
                 Ok(found) => found,
                 Err(failure) => {
-                    unread.push(format!("broker {id}: {failure}"));
+                    read_failures.push(format!("broker {id}: {failure}"));
                     continue;
                 }
             };
             let checksum = found.exporter.as_ref().map(FoundExporter::checksum);
             if named.is_none() || checksum.as_deref() == named {
-                return Ok(BrokerMonitoring { unread, ..found });
+                return Ok(BrokerMonitoring { read_failures, ..found });
             }
             others.extend(found.exporter.map(|other| format!("{} has {}", other.origin, other.checksum())));
         }
 
         if named.is_none() {
             return Err(Failure::failed("no broker can be read, to see how Kafka's controllers must be monitored")
-                .whys(unread.into_iter().take(3))
+                .whys(read_failures.into_iter().take(3))
                 .next("fix that, then run the same command again"));
         }
         Err(Failure::blocked(format!("no broker has the exporter that {FILE_NAME} names"))
             .whys(others.into_iter().take(3))
-            .whys(unread.into_iter().take(3))
+            .whys(read_failures.into_iter().take(3))
             .next("if you have changed its jar or its rules, write the new checksum in controllers.exporter"))
     }
 }
@@ -135,8 +135,8 @@ mod tests {
             rules: rules.into(),
         };
         let named = checksum(b"coderules");
-        assert!(found("rules").release_files(Some(&named)).is_some());
-        assert!(found("other rules").release_files(Some(&named)).is_none());
-        assert!(found("rules").release_files(None).is_none());
+        assert!(found("rules").files_if_approved(Some(&named)).is_some());
+        assert!(found("other rules").files_if_approved(Some(&named)).is_none());
+        assert!(found("rules").files_if_approved(None).is_none());
     }
 }

@@ -15,7 +15,7 @@ const SHOWN_LINES_MAX: usize = 6;
 pub(super) enum SmokeTestOutcome {
     /// Kafka has printed this version.
     Launched(String),
-    /// An agent wants a port that the running server has, and that is not on the command line.
+    /// An agent has tried to bind a port of the running server. The test can only replace ports on the command line.
     PortInUse,
     /// The output, without secrets.
     Failed(String),
@@ -38,11 +38,18 @@ impl SmokeTestOutcome {
 
     fn parse(output: &str, running: &JavaProcess) -> Self {
         let is_version = |word: &&str| word.split('.').take(2).filter(|part| part.parse::<u8>().is_ok()).count() == 2;
-        match output.lines().filter_map(|line| line.split(' ').next()).rfind(is_version) {
-            Some(version) if output.ends_with("launched") => Self::Launched(version.to_owned()),
-            _ if output.contains("already in use") => Self::PortInUse,
-            _ if output.is_empty() => Self::Failed("it printed nothing within 100 s".to_owned()),
-            _ => Self::Failed(Vec::from_iter(redact_output(output, running).lines().take(SHOWN_LINES_MAX)).join(" | ")),
+        let version = output.lines().filter_map(|line| line.split(' ').next()).rfind(is_version);
+
+        if let Some(version) = version
+            && output.ends_with("launched")
+        {
+            Self::Launched(version.to_owned())
+        } else if output.contains("already in use") {
+            Self::PortInUse
+        } else if output.is_empty() {
+            Self::Failed("it printed nothing within 100 s".to_owned())
+        } else {
+            Self::Failed(Vec::from_iter(redact_output(output, running).lines().take(SHOWN_LINES_MAX)).join(" | "))
         }
     }
 }

@@ -63,6 +63,7 @@ fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellComma
         .map(|unit| unit.start_program())
         .filter(|program| program.starts_with('/') && !program.contains(['$', '%']))
     {
+        // The service's own program is not run, so the test only checks that it still exists.
         variables = shell_command!("! LC_ALL=C ls {} 2>&1 | grep 'No such' || exit; {}", program, variables);
     }
     (variables, start)

@@ -18,6 +18,12 @@ use kafka_wire::kerberos::GSSAPI;
 
 use super::{ControllerDraft, SettingTemplate, TLS_POLICY, find_store};
 
+/// How many hexadecimal digits a generated password has.
+const PASSWORD_DIGITS: usize = 48;
+
+/// How many hexadecimal digits follow the name of a generated user.
+const NAME_SUFFIX_DIGITS: usize = 8;
+
 impl ControllerDraft<'_> {
     /// The protocol of the controllers' own listener. It uses SASL if the brokers authenticate each other, or have an
     /// authorizer.
@@ -25,9 +31,12 @@ impl ControllerDraft<'_> {
         let inter_broker = self.inter_broker_listener();
         let protocol = self.protocol_of(&inter_broker);
         let sasl = self.broker_settings.has_login_at(&inter_broker) || self.broker.get(AUTHORIZER).is_some();
-        let sends_password = protocol.sasl && matches!(self.broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER));
-        let hides_password = sasl && !sends_password && !self.uses_kerberos_between_brokers();
-        SecurityProtocol { tls: protocol.tls || hides_password, sasl }
+
+        // PLAIN sends the password itself, so it gets TLS, unless the brokers already send theirs in the same way.
+        let uses_plain = sasl && !self.uses_kerberos_between_brokers();
+        let brokers_send_passwords = protocol.sasl && matches!(self.broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER));
+        let needs_tls_for_passwords = uses_plain && !brokers_send_passwords;
+        SecurityProtocol { tls: protocol.tls || needs_tls_for_passwords, sasl }
     }
 
     fn uses_kerberos_between_brokers(&self) -> bool {
@@ -44,7 +53,8 @@ impl ControllerDraft<'_> {
         let own_listener = self.broker.controllers_listener();
         if self.uses_kerberos_between_brokers() {
             self.settings.set(&self.own_key(MECHANISMS), GSSAPI);
-            self.settings.set_template(&self.own_key("gssapi.sasl.jaas.config"), &self.keytab_login(&inter_broker).1);
+            self.settings
+                .set_template(&self.own_key("gssapi.sasl.jaas.config"), &self.keytab_login(&inter_broker).module);
             self.copy_for_listener(&[KERBEROS_RULES], &inter_broker, own_listener);
         }
         if self.protocol_of(&inter_broker).tls {
@@ -95,7 +105,7 @@ impl ControllerDraft<'_> {
     fn add_kerberos_user(&mut self) {
         let inter_broker = self.inter_broker_listener();
         if self.get_for_listener(&inter_broker, KERBEROS_RULES).is_none() {
-            self.add_super_users([self.keytab_login(&inter_broker).0.as_str()]);
+            self.add_super_users([self.keytab_login(&inter_broker).service.as_str()]);
         }
     }
 
@@ -139,19 +149,21 @@ impl ControllerDraft<'_> {
             None => {
                 // The names get a random suffix, because a client with the same name would be a super user at the
                 // controllers.
-                let suffix = generate_hex(8)?;
-                let passwords = [generate_hex(48)?, generate_hex(48)?];
+                let suffix = generate_hex(NAME_SUFFIX_DIGITS)?;
+                let controller_password = generate_hex(PASSWORD_DIGITS)?;
+                let broker_password = generate_hex(PASSWORD_DIGITS)?;
                 let controller = format!("controller-{suffix}");
                 let as_controller = format!("{}{controller}", jaas::USER_OPTION_PREFIX);
                 let as_broker = format!("{}broker-{suffix}", jaas::USER_OPTION_PREFIX);
                 let options = [
                     ("username", &controller),
-                    ("password", &passwords[0]),
-                    (&as_controller, &passwords[0]),
-                    (&as_broker, &passwords[1]),
+                    ("password", &controller_password),
+                    (&as_controller, &controller_password),
+                    (&as_broker, &broker_password),
                 ];
-                // With a custom authorizer or principal builder, the brokers' user (the last option) is left out. The plug-in would
-                // have to know it, and our smoke test can only try the controllers' user.
+
+                // With a custom authorizer or principal builder, the brokers' user (the last option) is left out. The
+                // plug-in would have to know it, and our smoke test can only try the controllers' user.
                 let has_plugins = self.settings.get(keys::ADMIN_USERS).is_some();
                 let count = if has_plugins { options.len() - 1 } else { options.len() };
                 LoginModule::new(

@@ -47,6 +47,15 @@ impl SettingTemplate {
     }
 }
 
+/// When a setting that is copied from a broker counts as a secret, which is kept out of `zk2kraft.toml`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Secrecy {
+    /// If its key is known to be that of a secret.
+    ByKey,
+    /// Whatever its key is, as for the settings of a plug-in.
+    Always,
+}
+
 /// The settings for the controllers. The fields are private, so that every value from a broker is checked.
 #[derive(Clone, Default)]
 pub struct DraftSettings {
@@ -88,9 +97,9 @@ impl DraftSettings {
         self.add(key, &value.to_string(), is_secret(key));
     }
 
-    /// Sets a key that comes from a broker, like its value. A secret is kept out of `zk2kraft.toml`, and so is any
-    /// value if `may_be_secret`.
-    pub(super) fn copy(&mut self, key: &str, value: &str, may_be_secret: bool) {
+    /// Copies a setting whose key and value both come from a broker.
+    pub(super) fn copy(&mut self, key: &str, value: &str, secrecy: Secrecy) {
+        let may_be_secret = secrecy == Secrecy::Always;
         let names_store = key.contains("ssl.") && key.ends_with("store.location") && !may_be_secret;
         if OWN_KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || names_store {
             self.refuse(format!(

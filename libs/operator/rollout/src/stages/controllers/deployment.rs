@@ -96,9 +96,8 @@ impl Rollout<'_> {
                     BEGIN_ANEW,
                 )
                 .await?;
-            for SurveyedMachine { id, .. } in
-                lost.into_iter().filter(|machine| with_leader.find_member(machine.id).is_some())
-            {
+            let lost_members = lost.into_iter().filter(|machine| with_leader.find_member(machine.id).is_some());
+            for SurveyedMachine { id, .. } in lost_members {
                 self.leader
                     .call(format!("the removal of voter {id}"), 2 * QUERY, |port| port.remove_voter(*id))
                     .await?;
@@ -112,12 +111,12 @@ impl Rollout<'_> {
             .filter(|(machine, files)| !files.paths.is_empty() || machine.data_dir() == Some(DataDirState::Absent));
         // A controller that is not in step with the leader is not part of the majority, so it can get its new files at
         // once. Its old files may even be the reason.
-        let is_needed = |machine: &SurveyedMachine| {
+        let is_in_majority = |machine: &SurveyedMachine| {
             controllers.is_in_charge()
                 && machine.status().is_some()
                 && controllers.find_member(machine.id).is_some_and(|member| member.is_in_step())
         };
-        let (mut in_turn, at_once): (Vec<_>, Vec<_>) = changed.partition(|(machine, _)| is_needed(machine));
+        let (mut in_turn, at_once): (Vec<_>, Vec<_>) = changed.partition(|(machine, _)| is_in_majority(machine));
 
         for (machine, files) in
             in_turn.iter().chain(&at_once).filter(|(machine, _)| machine.data_dir() == Some(DataDirState::Ours))
@@ -134,6 +133,8 @@ impl Rollout<'_> {
 
         change_together(at_once.iter().map(|(machine, files)| self.install_controller(machine, files))).await?;
         self.start_controllers().await?;
+
+        // The leader is restarted last.
         in_turn.sort_by_key(|(machine, _)| machine.leads());
         self.replace_in_turn(survey, &in_turn).await?;
         self.save_setup(&controllers.select(|_| true)).await
@@ -178,8 +179,9 @@ impl Rollout<'_> {
 /// files repair it.
 fn refuse_quorum_changes(survey: &ClusterSurvey, outdated: &[OutdatedFiles]) -> Result<(), Failure> {
     let differing: Vec<_> = outdated.iter().filter(|files| !files.quorum_changes.is_empty()).collect();
+    let do_most_differ = 2 * differing.len() > outdated.len();
     match differing.first() {
-        Some(files) if 2 * differing.len() > outdated.len() && survey.has_migration()? => {
+        Some(files) if do_most_differ && survey.has_migration()? => {
             Err(Failure::blocked("this folder's settings don't match those of the running controllers, so no file was replaced")
                 .whys(files.quorum_changes.iter().cloned())
                 .why("that can't change during a migration")

@@ -83,6 +83,7 @@ impl ControllerListener {
                 changes.push(format!("{key} would change"));
             }
         }
+
         for (user, password) in &self.passwords {
             let is_used = login.is_none_or(|login| login.user == *user && login.password == *password);
             match new.passwords.get(user) {
@@ -93,6 +94,7 @@ impl ControllerListener {
                 _ => {}
             }
         }
+
         let principals = match login {
             Some(login) => BTreeSet::from([format!("User:{}", login.user)]),
             None => self.super_users.clone().unwrap_or_default(),

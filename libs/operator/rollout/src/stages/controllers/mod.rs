@@ -88,15 +88,18 @@ impl MigrationStage for ControllersStage {
             return Err(Failure::blocked("ZooKeeper still shows a migration, so no controller was removed")
                 .next("run the same command again"));
         }
+
         change_together(reachable.iter().map(|machine| rollout.stop_controller(machine))).await?;
         if rollout.read_zookeeper().await?.has_migration {
             return Err(Failure::blocked("the controllers have just taken over again, and are stopped now")
                 .next("run the same command again at once"));
         }
+
         let audit_log = rollout.read_audit_logs(&survey.controllers).await?;
         if !audit_log.is_empty() {
             rollout.console.save_audit_log(&audit_log)?;
         }
+
         let removals = reachable.into_iter().map(|SurveyedMachine { id, host, .. }| {
             rollout
                 .controllers

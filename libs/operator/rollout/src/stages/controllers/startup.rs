@@ -68,14 +68,14 @@ impl Rollout<'_> {
             return Ok(());
         }
 
-        for SurveyedMachine { id, .. } in
-            started.machines.iter().filter(|machine| has_log(machine) && !started.is_voter(machine.id))
-        {
+        let non_voters = started.machines.iter().filter(|machine| has_log(machine) && !started.is_voter(machine.id));
+        for SurveyedMachine { id, .. } in non_voters {
             self.leader
                 .call(format!("the copy of the log to controller {id}"), BULK_WORK, |port| port.add_voter(*id))
                 .await?;
             self.console.print_event(&format!("controller {id} has the leader's log, and votes again"));
         }
+
         self.start_until(
             is_wanted,
             |controllers| controllers.is_quorum_complete() || controllers.is_finalized(),
@@ -85,8 +85,8 @@ impl Rollout<'_> {
         .map(drop)
     }
 
-    /// Starts the stopped controllers whose machines answer, with the files that they have. The cluster may need them for
-    /// a majority.
+    /// Starts the stopped controllers whose machines answer, with the files that they have. The cluster may need them
+    /// for a majority.
     pub(super) async fn start_reachable_controllers(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
         let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
         let stopped = survey.select(|state| state.data_dir == DataDirState::Ours && state.status.is_none());
@@ -122,19 +122,23 @@ impl Rollout<'_> {
             if is_enough(&survey) {
                 return Ok(survey);
             }
+
+            // Each controller gets one attempt. After that, only those that have not failed are started again.
             let stopped: Vec<_> =
                 survey.machines.iter().filter(|machine| should_start(machine) && machine.status().is_none()).collect();
             let due: Vec<_> = stopped
                 .iter()
                 .filter(|machine| !has_tried || machine.state.as_ref().is_ok_and(|state| !state.has_failed))
                 .collect();
-            if !stopped.is_empty() && due.is_empty() || Instant::now() > deadline {
+            let have_all_failed = !stopped.is_empty() && due.is_empty();
+            if have_all_failed || Instant::now() > deadline {
                 let failure = self.explain_standstill(&survey, &stopped).await;
                 if survey.is_in_charge() {
                     return Err(failure);
                 }
                 return Err(failure.next(last_resort));
             }
+
             if let Err(failure) = change_together(due.into_iter().map(|machine| self.start_controller(machine))).await {
                 // The operator may already have started them without success, so show why they have failed.
                 let failed: Vec<_> = stopped
@@ -145,6 +149,7 @@ impl Rollout<'_> {
                 return Err(failure.whys(self.explain_stopped(&failed).await));
             }
             has_tried = true;
+
             self.keep_waiting(&mut waits, describe_unready_quorum(&survey), Duration::MAX)?;
             sleep(waits.choose_pause(Instant::now())).await;
         }

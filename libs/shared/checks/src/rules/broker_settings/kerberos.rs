@@ -8,7 +8,7 @@ use kafka_wire::kerberos::GSSAPI;
 use super::SettingFault;
 use crate::ControllerFacts;
 
-const FILE: &str = "the controllers' configuration file";
+const CONTROLLERS_FILE: &str = "the controllers' configuration file";
 
 /// The cause and the remedy for the first difference in the Kerberos settings, if there is one.
 pub(super) fn find_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
@@ -37,14 +37,16 @@ fn find_listener_mismatch(
     if !has_kerberos(broker, listener) {
         if ours.is_some() {
             let cause = format!("listener {listener} does not accept Kerberos, but the controllers would");
-            return Some((cause, format!("remove {module} from {FILE}")));
+            return Some((cause, format!("remove {module} from {CONTROLLERS_FILE}")));
         }
         return None;
     }
+
     let Some(ours) = ours else {
         let cause = format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it");
-        return Some((cause, format!("write {module} into {FILE}, as in docs/guides/kerberos.md")));
+        return Some((cause, format!("write {module} into {CONTROLLERS_FILE}, as in docs/guides/kerberos.md")));
     };
+
     if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE)
         && theirs != ours
     {
@@ -60,13 +62,13 @@ fn find_listener_mismatch(
 /// the super user `kafka`.
 fn find_own_listener_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let inter_broker = broker.inter_broker_listener();
-    let own = &controllers.own_listener;
-    let controllers_use_kerberos = controllers.kerberos.contains_key(own);
+    let own_listener = &controllers.own_listener;
+    let controllers_use_kerberos = controllers.kerberos.contains_key(own_listener);
     let brokers_use_kerberos = has_sasl(broker, &inter_broker) && has_kerberos(broker, &inter_broker);
     if !controllers_use_kerberos || !brokers_use_kerberos {
         return None;
     }
-    find_rules_mismatch(broker, &inter_broker, controllers, own)
+    find_rules_mismatch(broker, &inter_broker, controllers, own_listener)
 }
 
 /// Compares the principal-to-local rules of the broker's listener `theirs` with those of the controllers' listener `ours`.
@@ -86,7 +88,8 @@ fn find_rules_mismatch(
     }
     let cause =
         format!("listener {theirs} has other rules for the names of Kerberos users than the controllers' {ours}");
-    let remedy = format!("write {}={} into {FILE}", key_at(ours, KERBEROS_RULES), wanted.replace('\\', "\\\\"));
+    let remedy =
+        format!("write {}={} into {CONTROLLERS_FILE}", key_at(ours, KERBEROS_RULES), wanted.replace('\\', "\\\\"));
     Some((cause, remedy))
 }
 
@@ -145,7 +148,7 @@ mod tests {
                 ..ControllerFacts::default()
             };
             let remedy = find_mismatch(&broker, &controllers).map(|(_, remedy)| remedy);
-            let expected = is_refused.then(|| format!("write {of_own}={RULE} into {FILE}"));
+            let expected = is_refused.then(|| format!("write {of_own}={RULE} into {CONTROLLERS_FILE}"));
             assert_eq!(remedy, expected, "{map}, {with_keytab}, {written}");
         }
     }

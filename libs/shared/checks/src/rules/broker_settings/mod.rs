@@ -59,14 +59,14 @@ enum RuleScope {
     WhileRelaying,
 }
 
-const TABLE: [(Code, RuleScope, SettingRule); 14] = {
+const SETTING_RULES: [(Code, RuleScope, SettingRule); 14] = {
     use RuleScope::{OnZooKeeper, WhileRelaying, WithoutMigrationSettings};
     [
         (Code::BrokerProtocol, WithoutMigrationSettings, protocol_too_old),
         (Code::MessageFormat, WithoutMigrationSettings, message_format_too_old),
         (Code::ControlPlaneListener, WithoutMigrationSettings, control_plane_listener),
         (Code::ListenerMismatch, WithoutMigrationSettings, inter_broker_listener_differs),
-        (Code::ListenerMismatch, WithoutMigrationSettings, other_protocol),
+        (Code::ListenerMismatch, WithoutMigrationSettings, relay_protocol_differs),
         (Code::BrokerLogin, WithoutMigrationSettings, mtls_only_mismatch),
         (Code::BrokerLogin, WithoutMigrationSettings, certificates_beside_sasl),
         (Code::BrokerLogin, WithoutMigrationSettings, |broker, ours| {
@@ -85,6 +85,7 @@ pub(super) fn unfit_settings(ClusterFacts { controllers, brokers, .. }: &Cluster
     let is_one_restart = controllers.procedure == MigrationProcedure::OneRestart;
     let first_mode = if is_one_restart { BrokerMode::ZooKeeper } else { BrokerMode::Migration };
     let is_relaying = brokers.modes.values().any(|mode| *mode == BrokerMode::ZooKeeper);
+
     let mut found = Vec::new();
     for (subject, id, settings) in brokers.known_settings() {
         let mode = id.and_then(|id| brokers.modes.get(&id).copied()).unwrap_or(first_mode);
@@ -93,19 +94,21 @@ pub(super) fn unfit_settings(ClusterFacts { controllers, brokers, .. }: &Cluster
             RuleScope::OnZooKeeper => mode != BrokerMode::KRaft,
             RuleScope::WhileRelaying => mode == BrokerMode::ZooKeeper || is_relaying,
         };
-        let controllers = with_relay_for(&settings, controllers);
-        let faults = TABLE
-            .iter()
-            .filter(|(_, scope, _)| matters(*scope))
-            .filter_map(|(code, _, rule)| Some((*code, rule(&settings, &controllers)?)));
-        found.extend(faults.map(|(code, (cause, remedy))| Finding::new(code, subject.clone(), cause, remedy)));
+        let controllers = with_expected_relays(&settings, controllers);
+        for (code, scope, rule) in SETTING_RULES {
+            if matters(scope)
+                && let Some((cause, remedy)) = rule(&settings, &controllers)
+            {
+                found.push(Finding::new(code, subject.clone(), cause, remedy));
+            }
+        }
     }
     found
 }
 
 /// The controllers' facts, with the relays that they are expected to get if none are configured yet: one for the
 /// inter-broker listener, and one for the broker's control plane listener, if it has one.
-fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> ControllerFacts {
+fn with_expected_relays(broker: &BrokerSettings, controllers: &ControllerFacts) -> ControllerFacts {
     let mut assumed = controllers.clone();
     if assumed.relays.is_empty() && assumed.procedure == MigrationProcedure::OneRestart {
         let inter_broker = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
@@ -144,8 +147,10 @@ fn message_format_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Optio
 }
 
 fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let listener =
-        broker.get(CONTROL_PLANE).map(str::to_uppercase).filter(|name| !controllers.relays.contains_key(name))?;
+    let listener = broker.get(CONTROL_PLANE)?.to_uppercase();
+    if controllers.relays.contains_key(&listener) {
+        return None;
+    }
     let cause = format!("{CONTROL_PLANE} is {listener}, and there is no controller at that listener");
     let remedy = format!(
         "add {listener} to brokers.listeners in zk2kraft.toml, or {} to the controllers' configuration file",
@@ -166,7 +171,7 @@ fn inter_broker_listener_differs(broker: &BrokerSettings, controllers: &Controll
     Some((cause, remedy))
 }
 
-fn other_protocol(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+fn relay_protocol_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers
         .relays
         .iter()
@@ -203,11 +208,11 @@ fn mtls_only_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) ->
     };
     controller_listeners
         .iter()
-        .find_map(|listener| other_certificates_at(listener, broker, controllers))
+        .find_map(|listener| find_certificate_mismatch_at(listener, broker, controllers))
         .or_else(find_client_listener_fault)
 }
 
-fn other_certificates_at(
+fn find_certificate_mismatch_at(
     listener: &str,
     broker: &BrokerSettings,
     controllers: &ControllerFacts,
@@ -287,7 +292,10 @@ fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
 }
 
 fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let class = broker.foreign_authorizer().filter(|class| controllers.file.foreign_authorizer() != Some(class))?;
+    let class = broker.foreign_authorizer()?;
+    if controllers.file.foreign_authorizer() == Some(class) {
+        return None;
+    }
     let cause = format!("{AUTHORIZER} is {class}, and the controllers would let clients do what it may refuse");
     Some((
         cause,
@@ -312,10 +320,10 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option
 fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
     let is_protected = broker.protects_requests_of_brokers();
-    let in_effect = if is_protected { None } else { Some(broker.address_limits()) };
-    let mut lists = vec![&broker.static_address_limits];
-    lists.extend(&in_effect);
-    let theirs = lists.into_iter().find(|theirs| !ours.lines_to_match_broker(theirs).is_empty())?;
+    let limits_in_effect = if is_protected { None } else { Some(broker.address_limits()) };
+    let mut limits_to_match = vec![&broker.static_address_limits];
+    limits_to_match.extend(&limits_in_effect);
+    let theirs = limits_to_match.into_iter().find(|theirs| !ours.lines_to_match_broker(theirs).is_empty())?;
 
     let lines = ours.lines_to_match_broker(theirs);
     let cause =
@@ -339,6 +347,7 @@ fn connection_limit_too_low(broker: &BrokerSettings, controllers: &ControllerFac
         hosts.insert("ADDRESS", limits.highest());
     }
     hosts.retain(|_, limit| *limit < RELAYED_CONNECTIONS_MAX);
+
     let lowest = hosts.values().min()?;
     let cause = format!(
         "a controller's address is limited to {lowest} connections ({PER_IP}), but all clients of a controller count \

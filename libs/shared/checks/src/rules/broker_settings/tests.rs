@@ -259,5 +259,5 @@ fn every_row_of_the_table_can_be_found() {
     let ours =
         controllers(&[("IN", SecurityProtocol::PLAINTEXT), ("OUT", SecurityProtocol { tls: true, sasl: false })]);
     let found = objections(&BrokerSettings::of(everything), &ours);
-    assert!(found.iter().map(|it| it.code).eq(TABLE.iter().map(|(code, ..)| *code)), "{found:?}");
+    assert!(found.iter().map(|it| it.code).eq(SETTING_RULES.iter().map(|(code, ..)| *code)), "{found:?}");
 }

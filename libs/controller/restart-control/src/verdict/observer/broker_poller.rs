@@ -1,4 +1,4 @@
-//! The lasting connection to one broker, so that a poll costs no login.
+//! Polls one broker. The connection is kept open between polls, so that a poll needs no new login.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint};
 use tokio::time::{Instant, timeout};
 
+use super::NAMED_MAX;
 use crate::roll::BrokerRun;
 use crate::verdict::groups::GroupActivity;
 use crate::verdict::requests::{self, ListedOffsets, OffsetKind, PartitionsByTopic};
@@ -50,8 +51,9 @@ impl DeniedNames {
     }
 
     pub(super) fn describe(&self) -> impl Iterator<Item = String> {
-        let topics = ("topic", abbreviate_list(&self.topics, 3, self.topics.len()));
-        let groups = ("group", abbreviate_list(self.groups.iter().map(|group| excerpt(group)), 3, self.groups.len()));
+        let topics = ("topic", abbreviate_list(&self.topics, NAMED_MAX, self.topics.len()));
+        let groups =
+            ("group", abbreviate_list(self.groups.iter().map(|group| excerpt(group)), NAMED_MAX, self.groups.len()));
         let named = [topics, groups].into_iter().filter(|(_, names)| !names.is_empty());
         named.map(|(kind, names)| {
             format!("{kind} {names}, because the controllers' user lacks the Describe permission there")
@@ -100,6 +102,7 @@ impl BrokerActivity {
         Ok(())
     }
 
+    /// Adds the answers of broker `id` to those of the whole cluster, and remembers which names it has denied.
     pub(super) fn add_to(self, id: NodeId, seen: &mut ClusterActivity, denied: &mut DeniedNames) {
         for (name, (high_watermark, _)) in self.high_watermarks.offsets {
             if let Some((last_stable, _)) = self.last_stable.offsets.get(&name).copied() {
@@ -107,8 +110,10 @@ impl BrokerActivity {
                 seen.topics.entry(name.0).or_default().push((name.1, offsets));
             }
         }
+
         denied.topics.extend(self.high_watermarks.denied);
         denied.groups.extend(self.denied_groups);
+
         if self.groups.is_none() {
             seen.has_all_groups = false;
         }
@@ -118,6 +123,7 @@ impl BrokerActivity {
             seen.unseen.push(beyond);
         }
         seen.groups.extend(groups);
+
         if self.is_loading {
             seen.loading.insert(id);
         }
@@ -125,7 +131,7 @@ impl BrokerActivity {
 }
 
 /// The connection to one run of one broker, and its recent failures.
-pub(super) struct BrokerLine {
+pub(super) struct BrokerPoller {
     pub(super) run: BrokerRun,
     is_in_kraft_mode: bool,
     endpoint: ListenerEndpoint,
@@ -133,17 +139,34 @@ pub(super) struct BrokerLine {
     /// It is taken out for each use, and put back only after an answer.
     connection: Option<BrokerConnection>,
     was_loading: bool,
-    /// The last failure, unless the broker has answered since: the error, its time, and whether it is lasting, which
-    /// means that it was a refusal or followed another failure.
-    failure: Option<(ChannelError, Instant, bool)>,
+    /// The last failure, unless the broker has answered since.
+    failure: Option<PollFailure>,
 }
 
-async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
-    let late = || ChannelError::transient(format!("no answer within {} s", ANSWERED_WITHIN.as_secs()));
-    timeout(ANSWERED_WITHIN, asking).await.unwrap_or_else(|_| Err(late()))
+/// A poll that the broker has not answered.
+struct PollFailure {
+    error: ChannelError,
+    at: Instant,
+    /// Whether it was a refusal, or followed another failure.
+    is_lasting: bool,
 }
 
-impl BrokerLine {
+impl PollFailure {
+    /// Whether the broker must not be polled again yet.
+    fn is_backing_off(&self) -> bool {
+        if matches!(self.error, ChannelError::Refused(_)) {
+            return self.at.elapsed() < RETRIED_AFTER_REFUSAL;
+        }
+        self.is_lasting && self.at.elapsed() < RETRIED_AFTER
+    }
+}
+
+async fn with_timeout<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
+    let timed_out = || ChannelError::transient(format!("no answer within {} s", ANSWERED_WITHIN.as_secs()));
+    timeout(ANSWERED_WITHIN, asking).await.unwrap_or_else(|_| Err(timed_out()))
+}
+
+impl BrokerPoller {
     pub(super) fn new(broker: &BrokerRegistration, endpoint: &ListenerEndpoint, security: &ChannelSecurity) -> Self {
         Self {
             run: BrokerRun::of(broker),
@@ -159,26 +182,25 @@ impl BrokerLine {
     /// The last error, if it is lasting. A single failure is normal, because a broker closes a connection whose login
     /// has expired.
     pub(super) fn find_lasting_failure(&self) -> Option<String> {
-        self.failure.as_ref().filter(|(.., is_lasting)| *is_lasting).map(|(error, ..)| error.to_string())
+        self.failure.as_ref().filter(|failure| failure.is_lasting).map(|failure| failure.error.to_string())
     }
 
-    /// Polls the broker; `None` if it does not answer, or is not retried yet. Whether its transaction coordinator is
-    /// loading is asked only while a verdict `is_due` or it was loading before, because that request makes the broker
-    /// go through all transactions.
+    /// Polls the broker; `None` if it does not answer, or is not retried yet. We ask whether its transaction
+    /// coordinator is loading only while a verdict is due, or if it was loading at the last poll, because that request
+    /// makes the broker go through all transactions.
     pub(super) async fn read_activity(
         &mut self,
         mut partitions: PartitionsByTopic,
         denied: &DeniedNames,
         active_groups: &BTreeSet<String>,
-        is_due: bool,
+        is_verdict_due: bool,
     ) -> Option<BrokerActivity> {
-        match &self.failure {
-            Some((ChannelError::Refused(_), at, _)) if at.elapsed() < RETRIED_AFTER_REFUSAL => return None,
-            Some((_, at, true)) if at.elapsed() < RETRIED_AFTER => return None,
-            _ => {}
+        if self.failure.as_ref().is_some_and(PollFailure::is_backing_off) {
+            return None;
         }
+
         partitions.retain(|name, _| !denied.has_topic(name));
-        match limit_time(self.ask_for_activity(&partitions, denied, active_groups, is_due)).await {
+        match with_timeout(self.ask_for_activity(&partitions, denied, active_groups, is_verdict_due)).await {
             Ok(activity) => {
                 self.failure = None;
                 self.was_loading = activity.is_loading;
@@ -186,7 +208,7 @@ impl BrokerLine {
             }
             Err(error) => {
                 let is_lasting = self.failure.is_some() || matches!(error, ChannelError::Refused(_));
-                self.failure = Some((error, Instant::now(), is_lasting));
+                self.failure = Some(PollFailure { error, at: Instant::now(), is_lasting });
                 None
             }
         }
@@ -197,12 +219,13 @@ impl BrokerLine {
         partitions: &PartitionsByTopic,
         denied: &DeniedNames,
         active_groups: &BTreeSet<String>,
-        is_due: bool,
+        is_verdict_due: bool,
     ) -> Result<BrokerActivity, ChannelError> {
         let mut broker = match self.connection.take() {
             Some(broker) => broker,
             None => BrokerConnection::open(&self.endpoint, &self.security, NodeId::NONE).await?,
         };
+
         let mut activity = BrokerActivity {
             high_watermarks: requests::list_offsets(&mut broker, partitions, OffsetKind::HighWatermark).await?,
             last_stable: requests::list_offsets(&mut broker, partitions, OffsetKind::LastStable).await?,
@@ -214,11 +237,12 @@ impl BrokerLine {
             Ok(listed) => activity.read_groups(&mut broker, listed, denied, active_groups).await?,
         }
         if self.is_in_kraft_mode
-            && (is_due || self.was_loading)
+            && (is_verdict_due || self.was_loading)
             && requests::is_loading_transactions(&mut broker).await?
         {
             activity.is_loading = true;
         }
+
         self.connection = Some(broker);
         Ok(activity)
     }
@@ -227,7 +251,7 @@ impl BrokerLine {
     /// be asked.
     pub(super) async fn list_partitions_in_transactions(&mut self, began_before: i64) -> Option<Vec<PartitionName>> {
         let mut broker = self.connection.take()?;
-        let listed = limit_time(requests::list_partitions_in_transactions(&mut broker, began_before)).await;
+        let listed = with_timeout(requests::list_partitions_in_transactions(&mut broker, began_before)).await;
         if listed.is_ok() {
             self.connection = Some(broker);
         }
