@@ -51,12 +51,16 @@ adopt_process() {
 }
 
 # Sets $pid to $user's process with the file $1, or to nothing. The one that was adopted comes first. Its command line may have a
-# relative path.
+# relative path, unless there is a $2.
 find_process() {
     found=$(list_servers | awk -v user="$user_id" -v known="${pid:-}" -v path="$1" -v exact="${2:-}" '
         $3 != user { next }
-        !exact { sub(/^[.\/]*/, "", $4) }
-        exact ? $4 == path : $4 != "" && substr(path, length(path) - length($4) + 1) == $4 { if (!found || $1 == known) found = $1 " " $2 }
+        {
+            ending = $4
+            sub(/^(\.\.?\/)*/, "", ending)
+            is_relative_match = $4 !~ /^\// && substr(path, length(path) - length(ending)) == "/" ending
+            if (($4 == path || (is_relative_match && !exact)) && (!found || $1 == known)) found = $1 " " $2
+        }
         END { print found }')
     adopt_process "${found% *}" "${found#* }"
 }

@@ -1,6 +1,6 @@
 //! Reads on a broker's machine how the broker is configured. It changes nothing there.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
 use kafka_config::jaas::{self, JaasSections};
@@ -92,14 +92,14 @@ impl<'a> BrokerProcess<'a> {
     /// Whether the process may have been started with the file `path`. Its working directory is not known yet, so a
     /// relative path on its command line only has to match the end of `path`.
     fn has_file(&self, path: &str) -> bool {
-        let path = Path::new(path);
-        let config = Path::new(self.config);
-        if config.is_absolute() {
-            return path == config;
+        if self.config.starts_with('/') {
+            return path == self.config;
         }
-        let is_dots = |part: &Component<'_>| matches!(part, Component::CurDir | Component::ParentDir);
-        let end = PathBuf::from_iter(config.components().skip_while(is_dots));
-        path.ends_with(end)
+        let mut ending = self.config;
+        while let Some(rest) = ending.strip_prefix("./").or_else(|| ending.strip_prefix("../")) {
+            ending = rest;
+        }
+        path == self.config || path.ends_with(&format!("/{ending}"))
     }
 }
 
@@ -564,17 +564,27 @@ mod tests {
         assert_eq!(found, [(pid, nix::unistd::getuid().as_raw(), "config/server.properties")]);
     }
 
-    #[test]
-    fn a_process_has_a_file_only_if_whole_parts_of_the_path_agree() {
+    #[tokio::test]
+    async fn a_process_has_a_file_only_if_whole_parts_of_the_path_agree() {
+        let path = "/opt/kafka/config/b-1.properties";
         for (config, has_file) in [
-            ("/opt/kafka/config/b-1.properties", true),
+            (path, true),
             ("config/b-1.properties", true),
             ("./../config/b-1.properties", true),
             ("1.properties", false),
             ("/kafka/config/b-1.properties", false),
         ] {
             let process = BrokerProcess { pid: 1, start_time: 1, user_id: 1, config };
-            assert_eq!(process.has_file("/opt/kafka/config/b-1.properties"), has_file, "{config}");
+            assert_eq!(process.has_file(path), has_file, "{config}");
+
+            // The scripts that stop a broker look for its process again, and must agree.
+            let script = ShellScript::new(PROCESS_FUNCTIONS).then(shell_command!(
+                "list_servers() {{ echo 7 1 \"$user_id\" {}; }}; adopt_process() {{ echo \"$1\" | emit pid; }}; find_process {}",
+                config,
+                path
+            ));
+            let output = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap();
+            assert_eq!(output.text("pid") == "7", has_file, "{config}");
         }
     }
 
