@@ -77,7 +77,8 @@ fn is_harmless(command: &str) -> bool {
 }
 
 fn mentions(text: &str, words: &[&str]) -> bool {
-    words.iter().any(|word| text.to_lowercase().contains(word))
+    let text = text.to_lowercase();
+    words.iter().any(|word| text.contains(&word.to_lowercase()))
 }
 
 fn may_kill(text: &str) -> bool {
@@ -323,12 +324,12 @@ mod tests {
         ] {
             let service = BrokerService {
                 unit: ServiceUnit::parse("kafka.service", &format!("[Service]\nExecStartPre={command}")),
-                supplied: ProcessContext::parse("ZK=z1:12000", ""),
+                supplied: ProcessContext::parse("ZK=Z1:12000", ""),
                 scripts: [("/bin/wait-for".to_owned(), script.to_owned())].into(),
                 stop_timeout_seconds: None,
                 has_neighbours: false,
             };
-            let hooks = judge_start_hooks(&service, &["z1:12000".to_owned()]);
+            let hooks = judge_start_hooks(&service, &["Z1:12000".to_owned()]);
             assert_eq!(!hooks.needing_zookeeper.is_empty(), needs_zookeeper, "{command}");
             assert_eq!(!hooks.unknown.is_empty(), is_unknown, "{command}");
         }
