@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use deployment::machine::begin_record;
+use diagnostics::Failure;
 use offline::compose::{ConversionRequest, FOLDER, SavedConversion, WORK_FOLDER, prepare_conversion};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
@@ -64,6 +65,10 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
     let print = |line: &str| shell.print_line(line);
 
     let conversion = match SavedConversion::find_interrupted().await? {
+        Some(_) if dry_run => {
+            return Err(Failure::blocked("the brokers are stopped, because a conversion was interrupted")
+                .next("run this command without --dry-run to finish it, or `zk2kraft compose --undo` to revert it"));
+        }
         Some(interrupted) => interrupted,
         None => interrupt.run_unless_requested(prepare_conversion(&request, &print)).await?,
     };
