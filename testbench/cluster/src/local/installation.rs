@@ -1,7 +1,7 @@
 //! What the operator has on this machine: an unpacked release of Kafka, and `zk2kraft.toml`.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
@@ -27,7 +27,8 @@ pub fn lay_out_release(kafka: &KafkaInstallation, release: &Path) -> Result<(), 
     let unwritten = || Failure::unwritten(release);
     fs::create_dir_all(release.join("bin")).and(fs::create_dir_all(release.join("libs"))).map_err(unwritten())?;
     for jar in kafka.class_path().split(':').map(Path::new) {
-        symlink(jar, release.join("libs").join(jar.file_name().unwrap_or_default())).map_err(unwritten())?;
+        // With links, zk2kraft would check who can change the way to each jar, which takes hundreds of processes.
+        fs::copy(jar, release.join("libs").join(jar.file_name().unwrap_or_default())).map_err(unwritten())?;
     }
     fs::write(release.join("log4j"), ERRORS_ONLY).map_err(unwritten())?;
     let logging = format!("-Dlog4j.configuration=file:{}", release.join("log4j").display());
