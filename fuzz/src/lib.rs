@@ -101,7 +101,10 @@ macro_rules! program {
         #[cfg(not(fuzzing))]
         fn main() -> std::io::Result<()> {
             let target = $crate::FuzzTarget::named(env!("CARGO_BIN_NAME"));
-            std::env::args_os().skip(1).try_for_each(|file| std::fs::read(file).map(|input| target.run(&input)))
+            for file in std::env::args_os().skip(1) {
+                target.run(&std::fs::read(file)?);
+            }
+            Ok(())
         }
     };
 }

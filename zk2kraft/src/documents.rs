@@ -155,7 +155,7 @@ fn the_reference_explains_each_code_and_none_is_also_a_finding() {
 
 #[test]
 fn the_fields_of_a_rehearsal_stand_in_the_reference() {
-    let act = ActReport { act: "copy", told: String::new(), seconds: 1.0, compared: 1, divergent: 0 };
+    let act = ActReport { act: "copy", description: String::new(), seconds: 1.0, compared: 1, divergent: 0 };
     let value = serde_json::to_value(RehearsalReport { acts: vec![act], ..RehearsalReport::default() }).unwrap();
     let fields = value.as_object().unwrap().keys().chain(value["acts"][0].as_object().unwrap().keys());
     assert_fields_are_documented(fields.map(String::as_str));

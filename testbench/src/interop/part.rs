@@ -56,7 +56,7 @@ pub(crate) enum InteropPart {
     Online(OnlineArgs),
     /// Read logs, snapshots and quorum-state files that Kafka's controllers wrote
     ReadsKafka {
-        /// Save small files of each release in this folder, for the tests of store-kraft
+        /// Save small files of each release in this folder, for the tests of kafka-log
         #[arg(long, value_name = "DIR")]
         keep: Option<PathBuf>,
     },

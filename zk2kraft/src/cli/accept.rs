@@ -6,7 +6,7 @@ use diagnostics::{Acceptance, AcceptedFindings};
 /// `--accept`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct AcceptArgs {
-    /// Go on in spite of this finding for this thing, as in TOO_FEW_REPLICAS:orders; each refusal says what to write. To accept it for every
+    /// Accept this finding for this thing, as in TOO_FEW_REPLICAS:orders; each refusal says what to write. To accept it for every
     /// command, add the same to `accept` in zk2kraft.toml
     #[arg(long, value_name = "CODE:THING,..", value_delimiter = ',')]
     accept: Vec<Acceptance>,

@@ -62,9 +62,9 @@ pub struct CheckVerbArgs {
 fn explain_code(asked: &str) -> VerbResult {
     let Some(code) = Code::ALL.iter().find(|code| code.name().eq_ignore_ascii_case(asked)) else {
         let codes: Vec<_> = Code::ALL.iter().map(|code| code.name()).collect();
-        return Err(
-            Failure::usage(format!("there is no finding {asked}")).next(format!("the codes are {}", codes.join(", ")))
-        );
+        return Err(Failure::usage(format!("there is no finding {asked}"))
+            .why(format!("the findings are {}", codes.join(", ")))
+            .next("look in docs/reference/codes.md, which has the codes of all other messages"));
     };
 
     let name = code.name();

@@ -89,7 +89,7 @@ pub enum ControllerVerb {
     HandOver(hand_over::HandOverArgs),
     /// Write the report on what was done, from a controller's log
     Report(Box<report::ReportArgs>),
-    /// Connect standard input and output with a controller's socket, for a verb on another machine
+    /// Connect standard input and output with a controller's socket, for a command on another machine
     Connect(connect::ConnectArgs),
     /// Accept connections for five minutes, so that `check` can test the firewalls
     Listen(listen::ListenArgs),

@@ -35,7 +35,6 @@ pub struct RollbackSeal {
     /// When it was done, in milliseconds since 1970; `None` while it may be unfinished.
     pub done_ms: Option<i64>,
     /// The state of the migration when the rollback was begun.
-    #[serde(rename = "stage")]
     pub start_state: String,
     /// What `/controller_epoch` was set to.
     pub raised_to: Option<i32>,

@@ -64,7 +64,7 @@ async fn ask_for_groups(
 
 /// The lines for the terminal.
 pub fn format_inventory(inventory: &ClientInventory) -> Vec<String> {
-    let mut lines = vec!["clients that the brokers have seen since their starts:".to_owned()];
+    let mut lines = vec!["clients that the brokers have seen since they started:".to_owned()];
     let shown = Vec::from_iter(inventory.software.iter().take(SOFTWARE_SHOWN_MAX));
     let listener_width = shown.iter().map(|entry| entry.software.listener.len()).max().unwrap_or_default();
     let name_width = shown.iter().map(|entry| entry.software.describe().len()).max().unwrap_or_default();

@@ -210,7 +210,7 @@ fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
         return "Kafka 3.9 still supports all clients".to_owned();
     }
     if !software.is_named() {
-        return "judged by its requests; brokers have no name either".to_owned();
+        return "judged by its requests; this includes the brokers".to_owned();
     }
 
     let predictions = predict_logins(software, facts);

@@ -46,7 +46,7 @@ pub struct RollbackStep {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RollbackReport {
     /// The state in which the rollback found the migration.
-    #[serde(with = "state_names", rename = "stage")]
+    #[serde(with = "state_names")]
     pub start_state: RollbackStartState,
     /// The migration state in the log; `None` without a log.
     #[serde(with = "state_names")]

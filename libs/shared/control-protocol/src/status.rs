@@ -371,8 +371,8 @@ pub struct ServedReport {
     /// The broker's id.
     pub id: i32,
     /// Up to which offset the broker has acknowledged the log (exclusive); `None` before its first answer.
-    pub told_offset: Option<i64>,
-    /// How many records the log has after `told_offset`, while a request is unanswered; 0 if the broker has answered
+    pub accepted_offset: Option<i64>,
+    /// How many records the log has after `accepted_offset`, while a request is unanswered; 0 if the broker has answered
     /// everything.
     pub behind_records: i64,
     /// How long the oldest unanswered request has waited, in milliseconds; `None` if there is none.

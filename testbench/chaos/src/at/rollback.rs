@@ -26,7 +26,7 @@ impl ClusterLife {
     /// The stage of a rollback, according to ZooKeeper and the directory.
     pub(super) async fn read_rollback_stage(&self) -> Result<String, Failure> {
         let planned = self.cluster.roll_back(&["--dry-run"]).await?;
-        let stage = planned.get("stage").and_then(Value::as_str).unwrap_or_default();
+        let stage = planned.get("start_state").and_then(Value::as_str).unwrap_or_default();
         let seal = match RollbackSeal::read(&self.cluster.data_dir)? {
             None => "open",
             Some(seal) if seal.is_done() => "sealed",
@@ -81,7 +81,10 @@ impl ClusterLife {
         let number = |field: &str| report.get(field).and_then(Value::as_i64);
         let mut broken = Vec::new();
         let says = |field: &str, value: Value| report.get(field) == Some(&value);
-        if !(says("rolled_back", true.into()) && says("wrote", false.into()) && says("stage", "ROLLED_BACK".into())) {
+        if !(says("rolled_back", true.into())
+            && says("wrote", false.into())
+            && says("start_state", "ROLLED_BACK".into()))
+        {
             broken.push(format!("`rollback` run once more still had something to do: {report}"));
         }
         match (self.epoch_before, number("epoch"), number("partition_epoch_max")) {

@@ -1,4 +1,4 @@
-//! Saves what a controller wrote, so that the tests of store-kraft need no Kafka.
+//! Saves what a controller wrote, so that the tests of kafka-log need no Kafka.
 
 use std::collections::BTreeMap;
 use std::fs;

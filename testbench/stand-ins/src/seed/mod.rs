@@ -3,7 +3,7 @@
 //! [`ClusterBlueprint`] is pure: the same [`SeedOptions`] give the same znodes, byte for byte. [`write`](write()) writes them
 //! to a ZooKeeper, and [`HeldBrokers`] holds the brokers' ephemeral znodes.
 //!
-//! **Independence:** nothing here uses the znode codecs of `store-zk`. All JSON and all names are written by separate
+//! **Independence:** nothing here uses the codecs of the crate `znodes`. All JSON and all names are written by separate
 //! code, so that a mistake in the codecs can't go unnoticed because both sides make it. The [`SeedManifest`] contains the
 //! expected result of a correct import, counted from what was generated.
 

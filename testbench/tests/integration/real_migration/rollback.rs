@@ -37,7 +37,7 @@ async fn roll_back_despite_deletions(cluster: &Cluster) -> FinishedRun {
 
 fn assert_done(ended: &FinishedRun, stage: &str, wrote: bool) {
     assert_eq!(ended.code, Some(0), "{ended:#?}");
-    let found = ["stage", "rolled_back", "wrote", "dry_run"].map(|field| &ended.object[field]);
+    let found = ["start_state", "rolled_back", "wrote", "dry_run"].map(|field| &ended.object[field]);
     assert_eq!(found, [&Value::from(stage), &true.into(), &wrote.into(), &false.into()], "{ended:#?}");
 }
 
@@ -190,7 +190,7 @@ async fn a_rollback_that_was_interrupted_anywhere_is_finished_by_the_next() {
     // Killed before the multi: the copy is kept, and ZooKeeper is unchanged.
     let cluster = Cluster::seeded(95).await;
     RunningController::start(&cluster).await.kill().await;
-    let begun = r#"{"version":1,"begun_ms":1000,"done_ms":null,"stage":"MIGRATING","raised_to":null,"voters":[3000],"kept":[]}"#;
+    let begun = r#"{"version":1,"begun_ms":1000,"done_ms":null,"start_state":"MIGRATING","raised_to":null,"voters":[3000],"kept":[]}"#;
     let file = cluster.file("data").join(ROLLBACK_FILE);
     fs::write(&file, begun).unwrap();
     let refused = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;

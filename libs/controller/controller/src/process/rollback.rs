@@ -234,7 +234,7 @@ mod on_the_fake_zookeeper {
         let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
         let begun = roll_back_on_disk(options.clone(), data_dir.clone(), order).await.unwrap_err();
         assert!(format!("{begun:#}").contains("one of several controllers can't decide this alone"), "{begun}");
-        let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000,3001,3002],"kept":[]}"#;
+        let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"start_state":"MIGRATING","raised_to":8,"voters":[3000,3001,3002],"kept":[]}"#;
         std::fs::write(path.join(ROLLBACK_FILE), seal).unwrap();
         let report = roll_back_on_disk(options, data_dir, order).await.unwrap();
         assert_eq!(

@@ -24,7 +24,7 @@ fn report_served_broker(
     let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
     ServedReport {
         id: id.0,
-        told_offset: delivered_offset,
+        accepted_offset: delivered_offset,
         behind_records,
         unanswered_ms: unanswered.map(|request| millis(now.saturating_duration_since(request.since))),
         lacks: evidence.missing_evidence(own_id, now).iter().map(ToString::to_string).collect(),
@@ -82,7 +82,7 @@ mod tests {
             let delivery = DeliveryState { delivered_end: told.map(Offset), unanswered, ..DeliveryState::default() };
             let evidence = BrokerEvidence { delivery: Some(delivery), ..BrokerEvidence::default() };
             let all = report_served_brokers(&[(NodeId(1), evidence)].into(), NodeId(3000), Offset(100), now);
-            (all[0].told_offset, all[0].behind_records, all[0].unanswered_ms)
+            (all[0].accepted_offset, all[0].behind_records, all[0].unanswered_ms)
         };
         assert_eq!(report(Some(40), None), (Some(40), 0, None), "nothing since concerned it");
         assert_eq!(report(Some(40), Some(2)), (Some(40), 60, Some(2_000)));

@@ -561,8 +561,7 @@ mod on_files {
         let given_in = |text| ("3000/before-hand-over/hand-over.json", text);
         let before = r#"{"end_offset":1,"epoch":4,"taken_back":false}"#;
         let since = r#"{"end_offset":1,"epoch":5,"taken_back":false}"#;
-        let seal =
-            r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
+        let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"start_state":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
         for (files, expected) in [
             (&[][..], Absent),
             (&[("3000/kafka.properties", ""), led], Absent),

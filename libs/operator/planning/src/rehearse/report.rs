@@ -15,7 +15,7 @@ pub struct ActReport {
     /// The act's name, such as `copy` or `rollback`.
     pub act: &'static str,
     /// A description of what happened, such as "120 records in one transaction".
-    pub told: String,
+    pub description: String,
     /// How long it took, including the comparison after it.
     pub seconds: f64,
     /// How many znodes were compared after it.
@@ -27,7 +27,7 @@ pub struct ActReport {
 impl ActReport {
     /// Formats the act as a line for the terminal.
     pub fn line(&self) -> String {
-        let Self { act, told: description, seconds, compared, divergent } = self;
+        let Self { act, description, seconds, compared, divergent } = self;
         let comparison = match (compared, divergent) {
             (0, _) => String::new(),
             (_, 0) => format!("; {compared} znodes compared, none differs"),

@@ -307,7 +307,7 @@ impl RehearsalRun<'_> {
         }
         self.report.divergent += divergent;
 
-        let act = ActReport { act, told: description, seconds, compared, divergent };
+        let act = ActReport { act, description, seconds, compared, divergent };
         (self.context.on_act)(&act);
         self.report.acts.push(act);
     }

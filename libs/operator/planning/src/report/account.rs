@@ -25,7 +25,6 @@ const QUORUM_STATE: &str = "__cluster_metadata-0/quorum-state";
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct MigrationAccount {
     /// How far the migration has got.
-    #[serde(rename = "stage")]
     pub progress: MigrationProgress,
     /// The migration state in the log, as Kafka spells it.
     pub migration_state: String,

@@ -24,7 +24,7 @@ pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
     html! {
         h2 { "The clients" }
         @if !software.is_empty() {
-            p { "The brokers have seen this software since their starts. A job that has ended has no connection." }
+            p { "The brokers have seen this software since they started. A job that has ended has no connection." }
             (table(&["Listener", "Software", "Connections", "Outlook"], &software))
         }
         @if !groups.is_empty() { (table(&["Group", "Members", "Their hosts"], &groups)) }

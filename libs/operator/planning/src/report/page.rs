@@ -281,7 +281,7 @@ fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {
             (compared, 0) => format!("{compared} znodes, none differs"),
             (compared, divergent) => format!("{divergent} of {compared} znodes differ"),
         };
-        [act.act.to_owned(), act.told.clone(), compared]
+        [act.act.to_owned(), act.description.clone(), compared]
     };
     html! {
         h2 { "Result of the rehearsal" }

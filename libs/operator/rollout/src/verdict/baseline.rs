@@ -38,7 +38,7 @@ pub(super) struct ClusterBaseline {
     pub(super) has_counters: bool,
     /// The software that was connected to each broker before its restart, with its connections.
     pub(super) connected: BTreeMap<NodeId, BTreeMap<ClientSoftware, u64>>,
-    /// All software that the brokers had seen since their starts.
+    /// All software that the brokers had seen since they started.
     pub(super) software: BTreeSet<ClientSoftware>,
     /// The brokers' versions of Kafka.
     pub(super) releases: BTreeSet<String>,
