@@ -111,7 +111,7 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     let mut output = site.attempt(migrate).await?;
     // The broker may have stopped before the controller could note the end offset of the new topic. A loss that was
     // measured is not accepted: its refusal names the partition.
-    if output.was_refused_with("MESSAGES_LOST:1") && !output.mentions("meanwhile-0") {
+    if output.was_refused_with("MESSAGES_LOST:1") && !output.blames("meanwhile-0") {
         output = site.attempt(&format!("{migrate} --accept MESSAGES_LOST:1")).await?;
     }
     site.run.check("`migrate` takes the broker into KRaft mode again", output.succeeded(), output);
