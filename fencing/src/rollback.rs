@@ -361,7 +361,7 @@ impl RollbackTable<'_> {
             });
         }
 
-        // Our claim no longer holds, so another controller has been active since.
+        // Our claim no longer holds, so another controller may have been active since.
         if let Some(unfinished) = unfinished {
             let reason = marker.describe_epoch_change(epoch.zk_version);
             return Err(RollbackRefusal::GovernedElsewhere { reason, unfinished });

@@ -259,6 +259,6 @@ mod tests {
         for code in Code::ALL {
             explain_code(&code.name().to_lowercase()).unwrap_or_else(|_| panic!("{}", code.name()));
         }
-        assert!(explain_code("NO_SUCH").unwrap_err().steps()[0].contains("BROKER_ABSENT"));
+        assert!(explain_code("NO_SUCH").unwrap_err().to_string().contains("BROKER_ABSENT"));
     }
 }

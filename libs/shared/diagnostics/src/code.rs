@@ -198,7 +198,7 @@ codes! {
     TopicConfigRefused = "TOPIC_CONFIG_REFUSED", Blocker,
         "Kafka 4 brokers refuse to start with this topic config, for example `segment.bytes` below 1 MiB";
     LogDirectory = "LOG_DIRECTORY", Blocker,
-        "a log directory with which a broker in KRaft mode refuses to start, or that a new container would lose";
+        "a log directory with which a broker in KRaft mode refuses to start, or whose messages a restart would delete";
     MachineUnfit = "MACHINE_UNFIT", Blocker,
         "a machine can't be reached, or lacks the new release, a Java for it, a port, free space, or a known way to restart its broker";
     PortClosed = "PORT_CLOSED", Blocker,
