@@ -242,7 +242,6 @@ fn describe_search(subject: &str, search: &HoldSearch, step: &str, blind_spot: &
 
 #[cfg(test)]
 mod tests {
-    use terminal::wording::FailureText as _;
 
     use super::*;
 
