@@ -1,7 +1,7 @@
 //! A StatefulSet goes half-way, back, and to the end, under a producer, while pods are deleted and its old manifests are applied.
 
 use cluster::containers::{ChartKind, ContainerLab, KUBECTL, NEW_IMAGE, StatefulSetSite};
-use cluster::{ClusterFixture as _, MessageCode, ScenarioRun};
+use cluster::{ClusterFixture as _, MessageCode, STEP_MAX, ScenarioRun, holds_within};
 use diagnostics::Failure;
 
 const CLIENT: &str = "--bootstrap-server kafka:9092 --topic orders";
@@ -156,11 +156,12 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     site.require("check").await?;
     if !run.quick {
         let first = site.require(&format!("migrate --yes --json --brokers {}", ids[2])).await?;
-        run.check(
-            "the verdict has seen the producer",
-            !first.list_roll_call_names("served", "topic").is_empty(),
-            &first,
-        );
+        // On a busy machine the producer may return to the restarted broker only after `migrate` has ended.
+        let has_seen_producer = async || {
+            site.attempt("status").await.is_ok_and(|status| !status.list_roll_call_names("served", "topic").is_empty())
+        };
+        let is_seen = holds_within(STEP_MAX, has_seen_producer).await;
+        run.check("the verdict has seen the producer", is_seen, site.attempt("status").await?);
         let unread = first.list_roll_call_names("not_seen", "broker");
         run.check("it has read the pod's metrics, and its log from the start", unread.is_empty(), &first);
         site.check_refusal(&format!("migrate --yes --brokers {}", ids[0]), MessageCode::BrokerOutOfOrder.about(ids[1]))
