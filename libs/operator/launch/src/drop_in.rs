@@ -319,17 +319,18 @@ mod tests {
         for (command, script, needs_zookeeper, is_unknown) in [
             ("/bin/mkdir -p /var/lib/zookeeper-like", "", false, false),
             ("/bin/wait-for ${ZK}", "", true, false),
+            ("/bin/wait-for ${CAPITAL}", "", true, false),
             ("/bin/wait-for", "until nc -z $ZK; do sleep 1; done", true, false),
             ("/bin/wait-for $ZKX", "# No longer for ZooKeeper.", false, true),
         ] {
             let service = BrokerService {
                 unit: ServiceUnit::parse("kafka.service", &format!("[Service]\nExecStartPre={command}")),
-                supplied: ProcessContext::parse("ZK=Z1:12000", ""),
+                supplied: ProcessContext::parse("ZK=z1:12000\0CAPITAL=Z2:12000", ""),
                 scripts: [("/bin/wait-for".to_owned(), script.to_owned())].into(),
                 stop_timeout_seconds: None,
                 has_neighbours: false,
             };
-            let hooks = judge_start_hooks(&service, &["Z1:12000".to_owned()]);
+            let hooks = judge_start_hooks(&service, &["z1:12000".to_owned(), "Z2:12000".to_owned()]);
             assert_eq!(!hooks.needing_zookeeper.is_empty(), needs_zookeeper, "{command}");
             assert_eq!(!hooks.unknown.is_empty(), is_unknown, "{command}");
         }

@@ -194,7 +194,10 @@ pub async fn write_setup(
         Some(pods) => Some(pods.complete(&mut file, folder).await?),
         None => {
             let release = machine.find_release(&file.brokers.release).await;
-            if let Some(user) = machine.user().filter(|user| !release.allows_separate_user && *user != "root") {
+            if !release.allows_separate_user
+                && let Some(user) = machine.user()
+                && user != "root"
+            {
                 user.clone_into(&mut file.controllers.user);
                 draft.notes.push(format!(
                     "the new release belongs to the brokers' user or its group, so the controllers will run as {user} too. To give them \
@@ -247,7 +250,9 @@ pub async fn write_setup(
     let ZooKeeperCluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, request.migration_mode);
     draft.add_own_users(&folder.read_secret_lines()?, generate_digits)?;
-    if let Some(release) = facts.brokers.old_release().filter(|release| release.is_migratable_with_agent()) {
+    if let Some(release) = facts.brokers.old_release()
+        && release.is_migratable_with_agent()
+    {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
             "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md explains what it \

@@ -211,7 +211,10 @@ async fn run_check(file: &Path, controllers: &Path) -> Result<Value, Failure> {
     let mut command = this_program("check")?;
     command.arg("--zookeeper-config").arg(controllers).arg("--broker-config").arg(file);
     // Where the brokers have no certificates, the controllers' file of this test has none either.
-    command.args(["--accept", "PASSWORD_IN_CLEAR:*"]);
+    let has_certificate = Properties::read(controllers)?.get("ssl.keystore.location").is_some();
+    if !has_certificate {
+        command.args(["--accept", "PASSWORD_IN_CLEAR:*"]);
+    }
     Ok(run_for_output(command).await?.1)
 }
 

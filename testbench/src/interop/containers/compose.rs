@@ -102,6 +102,19 @@ async fn follow_advice_on_data(lab: &ContainerLab<'_>, convert: &str) -> Result<
     count_messages(lab, "at /data").await
 }
 
+/// The override file is the last write, so without it the folder is that of a conversion that was interrupted at its end.
+async fn resume_conversion(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
+    lab.require("mv compose.override.yaml first-override.yaml").await?;
+    let refusal = lab.attempt(&format!("{convert} --dry-run")).await?;
+    lab.run.check(
+        "after an interruption, a dry run says that the brokers are stopped",
+        refusal.was_refused() && refusal.read_screen().contains("the brokers are stopped"),
+        refusal,
+    );
+    lab.require(convert).await?;
+    lab.require("cmp compose.override.yaml first-override.yaml").await.map(drop)
+}
+
 pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Result<(), Failure> {
     let lab = ContainerLab::start(run, "").await?;
     let commands = read_commands(services)?;
@@ -118,6 +131,7 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     if services.len() > 1 {
         lab.check_refusal(&convert.replace(" kafka2", ""), MessageCode::BrokerUnnamed.about(2)).await?;
         lab.require(convert).await?;
+        resume_conversion(&lab, convert).await?;
         lab.require("zk2kraft compose --undo").await?;
         lab.require(start).await?;
         count_messages(&lab, "after --undo").await?;

@@ -41,9 +41,9 @@ fn decode_replica_map(json: &JsonObject, key: &str) -> Result<ReplicasByPartitio
     let mut replicas = ReplicasByPartition::new();
     for (partition, ids) in lists {
         // Only the canonical spelling is accepted, because `1` and `01` would be two keys for the same partition.
-        let is_canonical = |number: &i32| *number >= 0 && number.to_string() == partition;
-        let Some(number) = partition.parse::<i32>().ok().filter(is_canonical) else {
-            return Err(MalformedData::new(format!("in `{key}`: {partition:?} is not a partition number")));
+        let number = match partition.parse::<i32>() {
+            Ok(number) if number >= 0 && number.to_string() == partition => number,
+            _ => return Err(MalformedData::new(format!("in `{key}`: {partition:?} is not a partition number"))),
         };
         replicas.insert(PartitionId(number), ids.into_iter().map(NodeId).collect());
     }

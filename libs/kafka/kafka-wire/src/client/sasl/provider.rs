@@ -81,11 +81,11 @@ impl ProviderClient {
             _ => return Err(ConfigError::new(FORM)),
         };
 
+        let authority = url.authority().ok_or_else(|| ConfigError::new(FORM))?;
         // Refuse `USER:PASSWORD@HOST`, because the password would appear in errors.
-        let authority = url
-            .authority()
-            .filter(|authority| !authority.as_str().contains('@'))
-            .ok_or_else(|| ConfigError::new(FORM))?;
+        if authority.as_str().contains('@') {
+            return Err(ConfigError::new(FORM));
+        }
         let endpoint = ListenerEndpoint {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
             port: authority.port_u16().unwrap_or(default_port),
@@ -113,7 +113,9 @@ impl ProviderClient {
 
     async fn fetch_token_at(&self, now: SystemTime) -> Result<Secret, ChannelError> {
         let mut cached = self.cached.lock().await;
-        if let Some(cached) = cached.as_ref().filter(|cached| now < cached.refresh_at) {
+        if let Some(cached) = cached.as_ref()
+            && now < cached.refresh_at
+        {
             return Ok(cached.token.clone());
         }
 
@@ -126,7 +128,8 @@ impl ProviderClient {
             Ok(granted) => Ok(cached.insert(granted).token.clone()),
             // If the provider is down, keep using the cached token, because brokers accept it until it expires.
             Err(ChannelError::Transient(_))
-                if let Some(cached) = cached.as_ref().filter(|cached| now < cached.expires_at) =>
+                if let Some(cached) = cached.as_ref()
+                    && now < cached.expires_at =>
             {
                 Ok(cached.token.clone())
             }
