@@ -15,6 +15,9 @@ const HARMLESS_PROGRAMS: [&str; 12] =
 
 const ZOOKEEPER_WORDS: [&str; 4] = ["zookeeper", "zkcli", "zkserver", "2181"];
 
+/// Matches both kafka-server-start and kafka-server-stop.
+const START_OR_STOP_SCRIPT: &str = "kafka-server-st";
+
 /// A shorter timeout for a stop is reported, because a broker that is killed while it stops has to recover its logs.
 const STOP_SECONDS_MIN: u64 = 30;
 
@@ -73,7 +76,20 @@ pub fn judge_start_hooks(service: &BrokerService, zookeeper_servers: &[String]) 
 }
 
 fn is_harmless(command: &str) -> bool {
-    HARMLESS_PROGRAMS.contains(&file_name(&name_program(command))) && !command.contains([';', '&', '|', '>'])
+    let redirects = command.contains(['>', '&']);
+    HARMLESS_PROGRAMS.contains(&file_name(&name_program(command))) && !has_several_commands(command) && !redirects
+}
+
+fn has_several_commands(command: &str) -> bool {
+    mentions(command, &[";", "&&", "|", "$(", "`"])
+}
+
+/// Whether a command does nothing but call one of Kafka's scripts, or `program` with one word, as in `kafka.sh stop`.
+/// With more words `program` may be one like `su`, which can run anything.
+fn is_plain_stop(command: &str, program: &str) -> bool {
+    let arguments = command.split_once(program).map_or(command, |(_, arguments)| arguments);
+    let has_one_argument = arguments.split_whitespace().count() <= 1;
+    (command.contains(START_OR_STOP_SCRIPT) || has_one_argument) && !has_several_commands(command)
 }
 
 fn mentions(text: &str, words: &[&str]) -> bool {
@@ -83,7 +99,7 @@ fn mentions(text: &str, words: &[&str]) -> bool {
 
 fn may_kill(text: &str) -> bool {
     let mut words = text.split(|character: char| !character.is_alphabetic());
-    text.contains("kafka-server-st") || words.any(|word| ["kill", "pkill", "killall", "killproc"].contains(&word))
+    text.contains(START_OR_STOP_SCRIPT) || words.any(|word| ["kill", "pkill", "killall", "killproc"].contains(&word))
 }
 
 fn may_edit(text: &str, config: &str) -> bool {
@@ -98,13 +114,13 @@ fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &st
     let stops = key.starts_with("ExecStop") || key == "ExecReload";
     let starts = key.starts_with("ExecStart") || key == "ExecCondition";
 
-    let runs_start_or_stop_script = command.contains("kafka-server-st") || program == service.unit.start_program();
+    let runs_start_or_stop_script = command.contains(START_OR_STOP_SCRIPT) || program == service.unit.start_program();
     let signals_main_process = file_name(&program) == "kill" && command.contains("MAINPID");
     let kills_at_stop = stops && may_kill(&text);
     let kills_before_start = key == "ExecStartPre" && may_kill(command);
 
     if stops && runs_start_or_stop_script {
-        HookKind::Needless
+        if is_plain_stop(command, &program) { HookKind::Needless } else { HookKind::StopScript }
     } else if is_harmless(command) || signals_main_process {
         HookKind::Harmless
     } else if kills_at_stop || kills_before_start {
@@ -173,16 +189,20 @@ fn report_file_edit(subject: &str, target: &LaunchTarget<'_>) -> LaunchFinding {
 }
 
 /// The unit's lines that replace what a wrapper script did as root, such as `su` and `ulimit`.
-pub(crate) fn derive_privileges(process: &ProcessContext, supplied: &ProcessContext) -> Vec<UnitLine> {
+pub(crate) fn derive_privileges(process: &ProcessContext, from_systemd: &ProcessContext) -> Vec<UnitLine> {
     let mut lines = Vec::new();
-    if (&process.user, &process.group) != (&supplied.user, &supplied.group) {
+    if (&process.user, &process.group) != (&from_systemd.user, &from_systemd.group) {
         lines.extend([
             UnitLine::new("User", &process.user),
             UnitLine::new("Group", &process.group),
+            // The hooks keep running as root.
             UnitLine::new("PermissionsStartOnly", "yes"),
         ]);
     }
-    for (name, limit) in process.limits.iter().filter(|(name, limit)| Some(*limit) > supplied.limits.get(*name)) {
+    for (name, limit) in &process.limits {
+        if from_systemd.limits.get(name).is_some_and(|given| given >= limit) {
+            continue;
+        }
         let line = if *limit == u64::MAX { UnitLine::new(name, "infinity") } else { UnitLine::new(name, limit) };
         lines.push(line);
     }
@@ -285,6 +305,7 @@ pub(crate) fn derive_drop_in(
 
     let is_redirected_by_systemd = match service.unit.get("StandardOutput") {
         Some("null") => process.output.as_ref().is_some_and(|output| output.path == "/dev/null"),
+        // For example `file:PATH` or `append:PATH`.
         Some(destination) => destination.contains(':'),
         None => false,
     };
@@ -318,6 +339,7 @@ mod tests {
     fn a_command_is_judged_with_its_variables_and_its_script_and_an_unknown_one_is_named() {
         for (command, script, needs_zookeeper, is_unknown) in [
             ("/bin/mkdir -p /var/lib/zookeeper-like", "", false, false),
+            ("/bin/bash -c 'echo $(zkCli.sh ls /)'", "", true, false),
             ("/bin/wait-for ${ZK}", "", true, false),
             ("/bin/wait-for ${CAPITAL}", "", true, false),
             ("/bin/wait-for", "until nc -z $ZK; do sleep 1; done", true, false),

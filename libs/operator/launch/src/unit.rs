@@ -6,8 +6,8 @@ use crate::{UnitLine, file_name};
 /// The drop-in that has a service start the new release. Its name sorts last, because the last `ExecStart` counts.
 pub const DROP_IN: &str = "zz-kafka-release.conf";
 
-/// The beginnings of the keys that say how a service is started, watched and stopped. A `RuntimeDirectory` is deleted
-/// when any service that names it ends.
+/// The prefixes of the keys that another service must not inherit, because they start, watch or stop this one.
+/// `RuntimeDirectory` is among them, because systemd would delete that directory when the other service ends.
 const LIFE_CYCLE_KEYS: &str = "ExecStart ExecStop ExecReload ExecCondition Type ExitType Restart PIDFile RemainAfterExit \
     RuntimeDirectory RuntimeMaxSec RemoveIPC Standard Timeout Watchdog StartLimit FailureAction BusName Sockets Kill";
 
@@ -18,8 +18,15 @@ const NOT_PROGRAMS: [&str; 10] = ["sh", "bash", "exec", "nohup", "env", "export"
 #[derive(Clone, Default)]
 pub struct ServiceUnit {
     name: String,
-    /// For each setting: the name of its drop-in (empty for the unit itself), the key, and the value.
-    settings: Vec<(String, String, String)>,
+    settings: Vec<UnitSetting>,
+}
+
+#[derive(Clone)]
+struct UnitSetting {
+    /// The name of the drop-in that has this setting; empty for the unit itself.
+    drop_in: String,
+    key: String,
+    value: String,
 }
 
 impl ServiceUnit {
@@ -27,7 +34,7 @@ impl ServiceUnit {
     /// the settings that our drop-in overrides, and edits that await the next reload.
     pub fn parse(name: &str, text: &str) -> Self {
         let mut unit = Self::parse_with_ours(name, text);
-        unit.settings.retain(|(drop_in, ..)| drop_in != DROP_IN);
+        unit.settings.retain(|setting| setting.drop_in != DROP_IN);
         unit
     }
 
@@ -47,10 +54,16 @@ impl ServiceUnit {
                 section = line;
             } else if let Some(continued) = line.strip_suffix('\\') {
                 entry = entry + continued + " ";
-            } else if let Some((key, value)) = (std::mem::take(&mut entry) + line).split_once('=')
-                && section == "[Service]"
-            {
-                settings.push((drop_in.to_owned(), key.trim().to_owned(), value.trim().to_owned()));
+            } else {
+                entry.push_str(line);
+                if section == "[Service]"
+                    && let Some((key, value)) = entry.split_once('=')
+                {
+                    let key = key.trim().to_owned();
+                    let value = value.trim().to_owned();
+                    settings.push(UnitSetting { drop_in: drop_in.to_owned(), key, value });
+                }
+                entry.clear();
             }
         }
         Self { name: name.to_owned(), settings }
@@ -58,9 +71,15 @@ impl ServiceUnit {
 
     /// The values of a key that are in force. An empty one cancels those before it.
     pub(crate) fn list(&self, key: &str) -> Vec<&str> {
-        let all: Vec<_> =
-            self.settings.iter().filter(|(_, name, _)| name == key).map(|(_, _, value)| value.as_str()).collect();
-        all.rsplit(|value| value.is_empty()).next().unwrap_or_default().to_vec()
+        let mut values = Vec::new();
+        for setting in self.settings.iter().filter(|setting| setting.key == key) {
+            if setting.value.is_empty() {
+                values.clear();
+            } else {
+                values.push(setting.value.as_str());
+            }
+        }
+        values
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
@@ -71,8 +90,8 @@ impl ServiceUnit {
     pub(crate) fn find_later_drop_in(&self) -> Option<&str> {
         self.settings
             .iter()
-            .find(|(file, key, _)| file.as_str() > DROP_IN && key == "ExecStart")
-            .map(|(file, ..)| file.as_str())
+            .find(|setting| setting.drop_in.as_str() > DROP_IN && setting.key == "ExecStart")
+            .map(|setting| setting.drop_in.as_str())
     }
 
     /// The program or script that `ExecStart` runs first.
@@ -90,28 +109,35 @@ impl ServiceUnit {
 
     /// The absolute paths of the programs and scripts that its commands run first.
     pub fn list_programs(&self) -> Vec<String> {
-        let commands = self.settings.iter().filter(|(_, key, _)| key.starts_with("Exec"));
-        commands.map(|(_, _, command)| name_program(command)).filter(|program| program.starts_with('/')).collect()
+        let commands = self.settings.iter().filter(|setting| setting.key.starts_with("Exec"));
+        commands.map(|command| name_program(&command.value)).filter(|program| program.starts_with('/')).collect()
     }
 
     /// The settings that are in force, one on each line.
     pub fn render_settings(&self) -> String {
-        let in_force = self.settings.iter().filter(|(_, key, value)| self.list(key).contains(&value.as_str()));
-        in_force.map(|(_, key, value)| format!("{key}={value}\n")).collect()
+        let in_force = self.settings.iter().filter(|setting| self.list(&setting.key).contains(&setting.value.as_str()));
+        in_force.map(|UnitSetting { key, value, .. }| format!("{key}={value}\n")).collect()
     }
 
     /// The lines that give another service the same user, variables, limits and sandbox.
     pub fn list_sandbox_lines(&self) -> Vec<UnitLine> {
+        let mut lines = Vec::new();
+        for UnitSetting { key, value, .. } in &self.settings {
+            let is_life_cycle_key = LIFE_CYCLE_KEYS.split(' ').any(|prefix| key.starts_with(prefix));
+            if !is_life_cycle_key {
+                lines.push(UnitLine::repeat(key, &self.expand_name_specifiers(value)));
+            }
+        }
+        lines
+    }
+
+    /// Replaces `%n`, `%N` and `%p`, which would otherwise name the other service. `%i` stays, because both have the
+    /// same instance, and `%%` is a percent sign.
+    fn expand_name_specifiers(&self, value: &str) -> String {
         let stem = self.name.trim_end_matches(".service");
-        // The other service has the same instance, but not the same name.
-        let specifiers = [("%n", self.name.as_str()), ("%N", stem), ("%p", stem.split('@').next().unwrap_or(stem))];
-        let expand = |part: &str| specifiers.iter().fold(part.to_owned(), |text, (from, to)| text.replace(from, to));
-        let kept = self
-            .settings
-            .iter()
-            .filter(|(_, key, _)| !LIFE_CYCLE_KEYS.split(' ').any(|prefix| key.starts_with(prefix)));
-        kept.map(|(_, key, value)| UnitLine::repeat(key, &Vec::from_iter(value.split("%%").map(expand)).join("%%")))
-            .collect()
+        let prefix = stem.split('@').next().unwrap_or(stem);
+        let expand = |part: &str| part.replace("%n", &self.name).replace("%N", stem).replace("%p", prefix);
+        Vec::from_iter(value.split("%%").map(expand)).join("%%")
     }
 }
 
@@ -121,26 +147,28 @@ pub(crate) fn name_program(command: &str) -> String {
     let command = command.trim_start_matches(['-', '+', '!', ':', '@']);
     let words = shlex::split(command).unwrap_or_else(|| command.split_whitespace().map(str::to_owned).collect());
 
-    let precedes_program = |word: &str| {
-        let is_assignment = word.split_once('=').is_some_and(|(name, _)| VariableName::parse(name).is_some());
-        is_assignment || word.starts_with('-') || NOT_PROGRAMS.contains(&file_name(word))
-    };
-
-    // Split each word again, because it may be a whole script, as after `sh -c`. In a command without `-c` an
-    // assignment or a flag stays whole, because its quoted value may have spaces, and what follows them may be a
-    // secret.
-    let has_script = command.contains(" -c ");
-    let mut inner_words: Vec<String> = Vec::new();
-    for word in words {
-        if precedes_program(&word) && !has_script {
-            inner_words.push(word);
-        } else {
-            inner_words.extend(shlex::split(&word).unwrap_or_else(|| vec![word.clone()]));
+    // Only the script after a shell's `-c` is split again. An assignment stays whole, because a piece of its value,
+    // which may be a secret, would be taken for the program.
+    let mut is_script_next = false;
+    for word in &words {
+        if word.starts_with('-') {
+            is_script_next |= has_script_flag(word);
+        } else if is_script_next {
+            return name_program(word);
+        } else if !is_assignment(word) && !NOT_PROGRAMS.contains(&file_name(word)) {
+            return word.split(['=', ';', ' ']).next().unwrap_or(word).to_owned();
         }
     }
+    String::new()
+}
 
-    let program = inner_words.iter().find(|word| !precedes_program(word)).map_or("", String::as_str);
-    program.split(['=', ';', ' ']).next().unwrap_or(program).to_owned()
+/// Whether this is `-c`, alone or among other short flags, as in `bash -lc`.
+fn has_script_flag(flags: &str) -> bool {
+    flags.contains('c') && flags.chars().skip(1).all(|flag| flag.is_ascii_alphabetic())
+}
+
+fn is_assignment(word: &str) -> bool {
+    word.split_once('=').is_some_and(|(name, _)| VariableName::parse(name).is_some())
 }
 
 #[cfg(test)]
@@ -153,6 +181,10 @@ mod tests {
             ("-/opt/kafka/bin/start.sh --password hush", "/opt/kafka/bin/start.sh"),
             ("/bin/sh -c 'KAFKA_HEAP_OPTS=-Xmx1g exec /opt/start.sh'", "/opt/start.sh"),
             ("/usr/bin/env \"KAFKA_OPTS=-Da=b hush\" /opt/start.sh", "/opt/start.sh"),
+            ("/usr/bin/env \"KAFKA_OPTS=-Da=b hush\" /opt/start.sh -c /etc/k.conf", "/opt/start.sh"),
+            ("/usr/bin/env \"PASS=correct horse\" /bin/sh -c /opt/start.sh", "/opt/start.sh"),
+            ("/bin/bash -lc 'KAFKA_HEAP_OPTS=-Xmx1g exec /opt/start.sh'", "/opt/start.sh"),
+            ("/bin/bash -c -e 'PASS=\"correct horse\" /opt/start.sh'", "/opt/start.sh"),
             ("/bin/bash -c 'until nc -z zk 2181; do sleep 1; done'", "nc"),
         ] {
             assert_eq!(name_program(command), expected, "{command}");

@@ -204,6 +204,12 @@ fn every_command_of_a_service_is_harmless_or_taken_out_or_a_finding() {
             "ExecStop= Type=simple PIDFile=",
             &[Change],
         ),
+        ("ExecStop=/bin/sh -c '/deregister; /k/bin/kafka-server-stop.sh'", "ExecStop=", &[Change]),
+        (
+            "ExecStart=\nExecStart=/bin/su kafka -c /start\nExecStopPost=/bin/su kafka -c /deregister",
+            "ExecStopPost=",
+            &[Change, Change],
+        ),
         (START, "", &[Obstacle]),
         (&format!("# /etc/kafka.service.d/zzz.conf\n[Service]\nExecStart=\n{START}"), "", &[Obstacle]),
     ];
