@@ -255,7 +255,11 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
         last.object()["stage"].is_null() && starts == [1, 1],
         format_args!("starts: {starts:?}"),
     );
-    let left = run.run_shell("find etc data program* -name '*zk2kraft*' -o -name '*quorum*.pem' -o -name 'program*' -o -name raft 2>/dev/null || true")?;
+    // A certificate stays only if Kafka's controllers use it.
+    let left = run.run_shell(
+        "find etc data program* -name '*zk2kraft*' -o -name 'program*' -o -name raft 2>/dev/null; \
+         for file in $(find etc -name '*quorum*.pem'); do grep -qF $file etc/controller-*.properties || echo $file; done",
+    )?;
     let is_gone = left.is_empty() && !cluster.controllers.has_ours() && run.folder.join("report.html").exists();
     run.check("nothing of ours is left but the report", is_gone, format_args!("left: {left:?}"));
     check_defaults(&cluster, "under-kafkas").await?;
