@@ -100,7 +100,7 @@ newtype! {
 }
 
 newtype! {
-    /// The first producer id that was not handed out yet.
+    /// The id of an idempotent or transactional producer.
     ProducerId(i64)
 }
 

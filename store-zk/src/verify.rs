@@ -32,7 +32,7 @@ pub(crate) async fn compare(
     image: &MetadataImage,
     differences_max: usize,
 ) -> Result<StoreComparison> {
-    let (observed, context) = read_context(session, options).await?;
+    let (claim_znodes, context) = read_context(session, options).await?;
     let projector = ImageProjector::new(image, &context);
     let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
     let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
@@ -51,6 +51,7 @@ pub(crate) async fn compare(
     let is_left_over =
         |path: &str| matches!(ProjectedEntity::from_path(path), None | Some(ProjectedEntity::Containers));
     let rest = reader.walk(roots, is_left_over).await?;
+    // `walk` returns every root, and this one was compared above as an entity.
     let rest = rest.into_iter().filter(|(path, _)| path != path::PRODUCER_IDS).collect();
     compare_one(&mut comparer, projector.expected(&ProjectedEntity::Containers), rest);
 
@@ -59,15 +60,15 @@ pub(crate) async fn compare(
         tracing::warn!("{warning}");
     }
 
-    if observed.is_marked_restored() {
+    if claim_znodes.is_marked_restored() {
         // A restore counts as a difference even if no setting differs, so that the operator learns of it before
         // the migration is finalized.
         comparison.families.entry(ZnodeFamily::Migration.to_string()).or_default().divergent += 1;
         comparison.differences.truncate(differences_max.saturating_sub(1));
         comparison.differences.push(EntityDifference {
             entity: path::MIGRATION.to_owned(),
-            expected: Some("what ZooKeeper has confirmed".to_owned()),
-            actual: Some("less: ZooKeeper went back in time".to_owned()),
+            expected: Some("every write that ZooKeeper has confirmed".to_owned()),
+            actual: Some("an older state: ZooKeeper went back in time".to_owned()),
         });
     }
 
@@ -120,6 +121,7 @@ pub(crate) async fn compare_entities(
             }
             if context.settings == SettingsAuthority::InZooKeeper {
                 remove_leftovers_of_brokers(entity, image, &mut expected, &mut found);
+                // Settings that the log can't hold were left out on purpose, so they are not differences.
                 found = without_held_back(&projector, entity, found, image, import);
             }
             compare_one(comparer, expected, found);

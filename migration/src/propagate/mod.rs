@@ -59,7 +59,7 @@ pub(crate) use history::follow_history;
 pub use inherited::InheritedProgress;
 pub(crate) use plan::{in_zookeeper_mode, is_running};
 pub use propagator::{ChannelOrder, MetadataPropagator, PropagationReport};
-pub use proxy_brokers::deputies;
+pub use proxy_brokers::best_suited_brokers;
 pub use request::{
     ActingController, BrokerRequest, ControllerMode, LeaderAndIsrPartition, LeaderAndIsrRequest, LiveBroker,
     LiveLeader, RequestStamp, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates,

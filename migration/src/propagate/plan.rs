@@ -11,7 +11,7 @@ use metadata_core::image::{
 };
 
 use super::channel::RequestReceiver;
-use super::proxy_brokers::deputies;
+use super::proxy_brokers::best_suited_brokers;
 use super::request::{
     ControllerMode, LeaderAndIsrPartition, LiveBroker, LiveLeader, StopReplicaPartition, TopicStates,
     UpdateMetadataPartition,
@@ -67,10 +67,13 @@ fn live_broker((id, broker): (NodeId, &Arc<BrokerRegistration>)) -> LiveBroker {
 }
 
 /// The broker that stands in for a controller at each listener, by the listener's name.
-fn deputy_by_listener(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &ListenerEndpoint)> {
+fn proxy_broker_by_listener(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &ListenerEndpoint)> {
     let listeners = image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.keys());
     let listeners: BTreeSet<&str> = listeners.map(String::as_str).collect();
-    listeners.into_iter().filter_map(|listener| Some((listener, *deputies(image, listener).first()?))).collect()
+    listeners
+        .into_iter()
+        .filter_map(|listener| Some((listener, *best_suited_brokers(image, listener).first()?)))
+        .collect()
 }
 
 /// The running brokers, with the controller among them. The controller is listed with its `relay_endpoints`. On every
@@ -81,9 +84,9 @@ pub(super) fn live_brokers_with_controller(
     image: &MetadataImage,
     relay_endpoints: &BTreeMap<String, ListenerEndpoint>,
 ) -> Arc<[LiveBroker]> {
-    let deputies = deputy_by_listener(image).into_iter();
+    let proxies = proxy_broker_by_listener(image).into_iter();
     let mut endpoints: BTreeMap<_, _> =
-        deputies.map(|(name, (_, endpoint))| (name.to_owned(), endpoint.clone())).collect();
+        proxies.map(|(name, (_, endpoint))| (name.to_owned(), endpoint.clone())).collect();
     endpoints.extend(relay_endpoints.iter().map(|(listener, endpoint)| (listener.clone(), endpoint.clone())));
 
     // A broker that creates a topic counts the controller as one of the brokers, and refuses if only some of them have
@@ -326,9 +329,9 @@ pub(super) fn build_incremental_update(
     came_or_went: &BTreeSet<NodeId>,
 ) -> IncrementalUpdate {
     let difference = ImageDifference::between(before, after, came_or_went);
-    let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
+    let sees_proxy_brokers = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
     let live_brokers_changed = !live_brokers(before).eq(live_brokers(after))
-        || (sees_deputies && deputy_by_listener(before) != deputy_by_listener(after));
+        || (sees_proxy_brokers && proxy_broker_by_listener(before) != proxy_broker_by_listener(after));
     let mut changes = IncrementalUpdate { live_brokers_changed, ..IncrementalUpdate::default() };
 
     let mut stopped: BTreeMap<NodeId, StoppedReplicas<'_>> = BTreeMap::new();

@@ -11,7 +11,7 @@ fn rank(broker: &BrokerRegistration) -> (bool, bool) {
 
 /// The best suited brokers on this listener, by id, with their addresses.
 #[doc(hidden)]
-pub fn deputies<'a>(image: &'a MetadataImage, listener: &str) -> Vec<(NodeId, &'a ListenerEndpoint)> {
+pub fn best_suited_brokers<'a>(image: &'a MetadataImage, listener: &str) -> Vec<(NodeId, &'a ListenerEndpoint)> {
     let candidates = || {
         let live = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
         live.filter_map(|(id, broker)| Some((rank(broker), id, broker.endpoints.get(listener)?)))
@@ -47,7 +47,7 @@ mod tests {
                 delta.replay(&broker.clone().into()).expect("a broker");
             }
             let image = delta.apply(Position::START, TimestampMs(0));
-            deputies(&image, listener).into_iter().map(|(id, _)| id.0).collect::<Vec<_>>()
+            best_suited_brokers(&image, listener).into_iter().map(|(id, _)| id.0).collect::<Vec<_>>()
         };
         let old = [broker(1, false, true, false), broker(2, false, true, false), broker(3, true, true, false)];
         assert_eq!(at("A", &old), [1, 2]);

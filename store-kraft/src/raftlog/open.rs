@@ -47,16 +47,16 @@ impl OpenedRaftLog {
         let vote = writer::read_vote(dir)?;
         let purged: Option<StoredLogId> = sealed_file::read(&writer::purged_path(dir), ValueKind::Purged)?;
         let purged: Option<LogId> = purged.map(Into::into);
-        let (synced, mark) = SyncedFile::open(disk, &writer::synced_path(dir))?;
+        let (synced_file, synced) = SyncedFile::open(disk, &writer::synced_path(dir))?;
         let first_indexes = list_first_indexes(dir)?;
 
         let mut segments = VecDeque::new();
         let mut torn = None;
-        let mut expected = None;
+        let mut previous_end = None;
         for (number, first) in first_indexes.iter().enumerate() {
             let is_last = number + 1 == first_indexes.len();
             let path = dir.join(writer::segment_name(*first));
-            check_follows(&path, *first, expected, purged)?;
+            check_follows(&path, *first, previous_end, purged)?;
             let file = disk.open(&path)?;
             let bytes = std::fs::read(&path).context("read", &path)?;
             let scanned = scan(&bytes, *first).map_err(|reason| FileDamage {
@@ -71,31 +71,23 @@ impl OpenedRaftLog {
                 return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
             } else if let Some(FrameFlaw::Torn(reason)) = scanned.flaw {
                 let place = FileDamage { file: path.clone(), position: scanned.end, offset: None, reason };
-                // How far this segment is known to be synced; `u64::MAX` for all of it. Every segment except the last
-                // was synced before the next was begun.
-                let synced = match mark {
-                    _ if !is_last => u64::MAX,
-                    Some(mark) if mark.segment == *first => mark.position,
-                    Some(mark) if mark.segment > *first => u64::MAX,
-                    _ => 0,
-                };
-                check_torn(&bytes, &place, synced)?;
+                check_torn(&bytes, &place, SyncedPart::of_segment(*first, is_last, synced))?;
                 segment.file.set_len(scanned.end)?;
                 torn = Some(TornFlush { bytes: bytes.len() as u64 - scanned.end, place });
             } else {
-                check_reaches_mark(&path, *first, scanned.end, is_last, mark)?;
+                check_reaches_synced_position(&path, *first, scanned.end, is_last, synced)?;
             }
-            expected = Some(segment.end());
+            previous_end = Some(segment.end());
             segments.push_back(segment);
         }
 
         if segments.is_empty()
-            && let Some(mark) = mark
+            && let Some(synced) = synced
         {
-            check_all_purged(dir, mark, purged)?;
+            check_all_purged(dir, synced, purged)?;
         }
         let state = TableState::new(segments, purged);
-        let mut files = RaftLogFiles::new(disk.clone(), dir.to_owned(), segment_bytes, synced);
+        let mut files = RaftLogFiles::new(disk.clone(), dir.to_owned(), segment_bytes, synced_file);
         files.resume_last_segment(&state)?;
         Ok(Self { files, state, vote, torn })
     }
@@ -111,58 +103,83 @@ impl OpenedRaftLog {
     }
 }
 
+/// How much of a segment is known to be synced.
+#[derive(Clone, Copy)]
+enum SyncedPart {
+    Whole,
+    /// The bytes before this position.
+    UpTo(u64),
+}
+
+impl SyncedPart {
+    fn of_segment(first: u64, is_last: bool, synced: Option<SyncedPosition>) -> Self {
+        // Every segment is synced before the next is begun.
+        if !is_last {
+            return Self::Whole;
+        }
+        match synced {
+            Some(synced) if synced.segment == first => Self::UpTo(synced.position),
+            Some(synced) if synced.segment > first => Self::Whole,
+            _ => Self::UpTo(0),
+        }
+    }
+}
+
 /// Checks that a segment starts where the previous one ended, except for entries that were purged in between.
-fn check_follows(path: &Path, first: u64, expected: Option<u64>, purged: Option<LogId>) -> Result<(), FileDamage> {
+fn check_follows(path: &Path, first: u64, previous_end: Option<u64>, purged: Option<LogId>) -> Result<(), FileDamage> {
     let purged_end = purged.map_or(0, |purged| purged.index + 1);
-    let follows = match expected {
-        Some(expected) => first == expected || (first > expected && first <= purged_end),
+    let follows = match previous_end {
+        Some(previous_end) => first == previous_end || (first > previous_end && first <= purged_end),
         None => first <= purged_end,
     };
     if follows {
         return Ok(());
     }
-    let expected = expected.unwrap_or(0).max(purged_end);
+    let expected = previous_end.unwrap_or(0).max(purged_end);
     let reason = format!("the segment starts with entry {first} of Raft's log, but entry {expected} was expected");
     Err(FileDamage { file: path.to_owned(), position: 0, offset: None, reason })
 }
 
 /// Checks that the last segment is not shorter than what was synced, even if all of its entries are valid.
-fn check_reaches_mark(
+fn check_reaches_synced_position(
     path: &Path,
     first: u64,
     end: u64,
     is_last: bool,
-    mark: Option<SyncedPosition>,
+    synced: Option<SyncedPosition>,
 ) -> Result<(), FileDamage> {
     let damage = |reason| Err(FileDamage { file: path.to_owned(), position: end, offset: None, reason });
-    match mark {
-        Some(mark) if is_last && mark.segment == first && mark.position > end => {
-            damage(format!("the segment ends here, but was synced up to byte {}", mark.position))
+    match synced {
+        Some(synced) if is_last && synced.segment == first && synced.position > end => {
+            damage(format!("the segment ends here, but was synced up to byte {}", synced.position))
         }
-        Some(mark) if is_last && mark.segment > first => {
-            damage(format!("the segment that starts with entry {} of Raft's log is missing", mark.segment))
+        Some(synced) if is_last && synced.segment > first => {
+            damage(format!("the segment that starts with entry {} of Raft's log is missing", synced.segment))
         }
         _ => Ok(()),
     }
 }
 
 /// If there are no segments, everything that was ever synced must have been purged.
-fn check_all_purged(dir: &Path, mark: SyncedPosition, purged: Option<LogId>) -> Result<(), FileDamage> {
-    if mark.position <= SEGMENT_MAGIC.len() as u64 || purged.is_some_and(|purged| purged.index >= mark.segment) {
+fn check_all_purged(dir: &Path, synced: SyncedPosition, purged: Option<LogId>) -> Result<(), FileDamage> {
+    let had_no_entries = synced.position <= SEGMENT_MAGIC.len() as u64;
+    let was_purged = purged.is_some_and(|purged| purged.index >= synced.segment);
+    if had_no_entries || was_purged {
         return Ok(());
     }
-    let file = dir.join(writer::segment_name(mark.segment));
+    let file = dir.join(writer::segment_name(synced.segment));
     Err(FileDamage { file, position: 0, offset: None, reason: "the segment is missing".to_owned() })
 }
 
 /// Accepts a torn flush: invalid bytes after the synced position, with no later flush after them.
-fn check_torn(bytes: &[u8], place: &FileDamage, synced: u64) -> Result<(), FileDamage> {
+fn check_torn(bytes: &[u8], place: &FileDamage, synced: SyncedPart) -> Result<(), FileDamage> {
     let damage = |why: String| Err(FileDamage { reason: format!("{}; {why}", place.reason), ..place.clone() });
-    if place.position < synced {
-        return match synced {
-            u64::MAX => damage("a later segment follows, so it was synced".to_owned()),
-            _ => damage(format!("the segment was synced up to byte {synced}")),
-        };
+    match synced {
+        SyncedPart::Whole => return damage("a later segment follows, so it was synced".to_owned()),
+        SyncedPart::UpTo(end) if place.position < end => {
+            return damage(format!("the segment was synced up to byte {end}"));
+        }
+        SyncedPart::UpTo(_) => {}
     }
     match frame::find_flush_start(bytes, 0, place.position + 1) {
         Some(later) => damage(format!("a later entry is valid, at byte {later}")),

@@ -19,6 +19,11 @@ impl AcceptArgs {
         setup
     }
 
+    /// The acceptances of this flag, for a command that reads no file.
+    pub(crate) fn flag_only(&self) -> AcceptedFindings {
+        self.with_file(None)
+    }
+
     /// The acceptances of this flag, together with those in the file.
     pub(crate) fn with_file(&self, file: Option<&MigrationFile>) -> AcceptedFindings {
         let mut accepted = file.map(|file| file.accept.clone()).unwrap_or_default();

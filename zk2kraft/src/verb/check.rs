@@ -92,7 +92,7 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
         setup: None,
         broker_configs: args.broker_config.clone(),
         broker_client_config: args.broker_client_config.clone(),
-        accepted: args.accept.with_file(None),
+        accepted: args.accept.flag_only(),
     };
 
     if args.from.is_none()

@@ -60,7 +60,7 @@ pub(crate) async fn run(args: ComposeArgs, shell: &Shell) -> VerbResult {
 async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
     let ComposeArgs { services, image, broker_client_config, dry_run, yes, accept, .. } = args;
     let image = image.unwrap_or_default();
-    let request = ConversionRequest { services, image, broker_client_config, accepted: accept.with_file(None) };
+    let request = ConversionRequest { services, image, broker_client_config, accepted: accept.flag_only() };
     let interrupt = InterruptSignal::listen()?;
     let print = |line: &str| shell.print_line(line);
 

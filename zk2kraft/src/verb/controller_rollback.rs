@@ -19,7 +19,7 @@ use super::rollback::RoleReturnArgs;
 use crate::cli::ZooKeeperArgs;
 
 /// How to migrate again after a rollback.
-const RETRY_HINT: &str = "for a new migration use new data directories, unless the brokers have no migration settings";
+const RETRY_HINT: &str = "if the brokers have migration settings, a new migration needs new data directories";
 
 #[derive(clap::Args)]
 pub struct ControllerRollbackArgs {
@@ -41,7 +41,7 @@ pub(crate) async fn run(
     shell: &Shell,
 ) -> VerbResult {
     let attempt = async |despite_brokers| give_role_back(&args, despite_brokers, interceptor.clone(), shell).await;
-    let report = give_role_back_as_accepted(&args.role_return.accept.with_file(None), attempt).await?;
+    let report = give_role_back_as_accepted(&args.role_return.accept.flag_only(), attempt).await?;
     conclude(&report, &format_recheck_command(&args.data_dir, &args.zookeeper, &report), shell)
 }
 

@@ -37,7 +37,7 @@ pub struct ReportArgs {
 pub(crate) async fn run(args: ReportArgs, shell: &Shell) -> VerbResult {
     let ReportArgs { data_dir, audit_log, name, accept, to } = args;
     let output = OutputTarget::begin(&to, shell)?;
-    let reading = move || MigrationReport::of_directory(&data_dir, &audit_log, accept.with_file(None));
+    let reading = move || MigrationReport::of_directory(&data_dir, &audit_log, accept.flag_only());
     let mut report =
         InterruptSignal::listen()?.run_unless_requested(run_blocking("the log was not read", reading)).await?;
     report.name = name;

@@ -191,7 +191,7 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
         |user: &KafkaPrincipal| authorizer.is_some_and(|authorizer| authorizer.super_users.contains(user));
     brokers.extend(listener_users.filter(is_super_user));
     Ok(NamedUsers {
-        has_foreign_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
+        has_custom_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
         admins: read_principals(properties, keys::ADMIN_USERS)?,
         brokers,
     })
@@ -302,7 +302,7 @@ mod tests {
                     required user_own=\"x\" user_guest=\"y\";";
         let admins = [KafkaPrincipal::user("a")].into();
         let brokers = ["b", "own"].map(KafkaPrincipal::user).into();
-        assert_eq!(read(text).unwrap().admin.named_users, NamedUsers { has_foreign_authorizer: true, admins, brokers });
+        assert_eq!(read(text).unwrap().admin.named_users, NamedUsers { has_custom_authorizer: true, admins, brokers });
     }
 
     #[test]

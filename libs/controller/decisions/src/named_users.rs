@@ -23,7 +23,7 @@ const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NamedUsers {
     /// Whether `authorizer.class.name` is not one of Kafka's.
-    pub has_foreign_authorizer: bool,
+    pub has_custom_authorizer: bool,
     /// Those who may do everything.
     pub admins: BTreeSet<KafkaPrincipal>,
     /// Those who may do what brokers need.
@@ -33,7 +33,7 @@ pub struct NamedUsers {
 impl NamedUsers {
     /// Whether these lists decide what `who` may do, because otherwise only a custom Java class could.
     pub fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
-        self.has_foreign_authorizer || who.kind == LOGIN_PRINCIPAL_TYPE
+        self.has_custom_authorizer || who.kind == LOGIN_PRINCIPAL_TYPE
     }
 
     /// Whether `who` may do this; `None` if the access control entries decide.
@@ -64,7 +64,7 @@ mod tests {
         let principals = |names: &[&str]| names.iter().map(|it| it.parse().unwrap()).collect();
         let admins = principals(&["User:admin", "Login:root"]);
         let brokers = principals(&["User:kafka", "Login:b"]);
-        let mut users = NamedUsers { has_foreign_authorizer: false, admins, brokers };
+        let mut users = NamedUsers { has_custom_authorizer: false, admins, brokers };
         let actions = [
             AclAction::on_cluster(Operation::ClusterAction),
             AclAction::on_topic(Operation::Create, "__consumer_offsets"),
@@ -72,7 +72,7 @@ mod tests {
             AclAction::on_topic(Operation::Delete, "__consumer_offsets"),
         ];
         // How many of the actions are allowed, from the first on.
-        for (has_foreign_authorizer, who, expected) in [
+        for (has_custom_authorizer, who, expected) in [
             (false, "User:admin", None),
             (false, "User:guest", None),
             (false, "Login:admin", Some(0)),
@@ -83,7 +83,7 @@ mod tests {
             (true, "User:kafka", Some(2)),
             (true, "Login:kafka", Some(0)),
         ] {
-            users.has_foreign_authorizer = has_foreign_authorizer;
+            users.has_custom_authorizer = has_custom_authorizer;
             for (number, action) in actions.iter().enumerate() {
                 let allows = users.allows(&who.parse().unwrap(), action);
                 assert_eq!(allows, expected.map(|count| number < count), "{who}: {action:?}");

@@ -34,8 +34,11 @@ pub fn allocate(
     let range = if is_migrating { ReservedRange::containing(image.producer_id()) } else { None };
     let gap = if is_migrating && range.is_none() { PRODUCER_IDS_LEFT_OUT } else { 0 };
     let first = ProducerId(image.producer_id().map_or(0, |next| next.0).saturating_add(gap));
-    let end = first.0.checked_add(i64::from(BLOCK)).filter(|end| range.is_none_or(|range| *end < range.end().0));
-    let end = end.ok_or(KafkaError::UnknownServerError)?;
+    let end = first.0.checked_add(i64::from(BLOCK)).ok_or(KafkaError::UnknownServerError)?;
+    // The next id must be inside the range too, because the range is recognized by it.
+    if range.is_some_and(|range| end >= range.end().0) {
+        return Err(KafkaError::UnknownServerError);
+    }
     let record = ProducerIdsRecord {
         broker_id: broker,
         broker_epoch: epoch,

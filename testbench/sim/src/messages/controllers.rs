@@ -135,7 +135,7 @@ impl SimControllers {
             |id: NodeId| AdvertisedListener { listener: "CONTROLLER".into(), host: host_of(id.0), port: QUORUM_PORT };
         let among = RelayListener {
             bound_address: None,
-            has_foreign_builder: false,
+            has_custom_principal_builder: false,
             endpoint: ListenerEndpoint { host: host_of(id.0), port: PORT, security_protocol: 0 },
             security: ListenerSecurity::default(),
             uses_mtls: false,

@@ -139,7 +139,7 @@ pub struct RelayListener {
     /// The address at which it listens, `host:port`, if that differs from the advertised one.
     pub bound_address: Option<String>,
     /// Whether the brokers use a custom principal builder at that listener, so that we know a client only by its login.
-    pub has_foreign_builder: bool,
+    pub has_custom_principal_builder: bool,
     /// Its certificate, if the protocol uses TLS, and its keytab, if clients use Kerberos. Its users are ignored, because
     /// brokers check passwords.
     pub security: ListenerSecurity,
@@ -558,7 +558,7 @@ impl BrokerServer {
             .as_ref()
             .map(|relays| Arc::new(VerifiedBrokers::new(relays.inter_broker_listener.clone(), relays.channel.clone())));
         for (name, listener) in relays.iter().flat_map(|relays| &relays.listeners) {
-            let RelayListener { endpoint, bound_address, has_foreign_builder, security, uses_mtls } = listener;
+            let RelayListener { endpoint, bound_address, has_custom_principal_builder, security, uses_mtls } = listener;
             let bind_address = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
             let channel = relays.as_ref().map(|relays| relays.channel.clone()).unwrap_or_default();
             let log = Arc::clone(&service.log);
@@ -574,7 +574,7 @@ impl BrokerServer {
                 Arc::new(RegisteredBrokers::new(log, name.clone(), listener, channel, verified, &service.options));
 
             let handler: Arc<dyn RequestHandler> =
-                if *has_foreign_builder { Arc::new(LoginService(clone_service())) } else { clone_service() };
+                if *has_custom_principal_builder { Arc::new(LoginService(clone_service())) } else { clone_service() };
             let port =
                 wire::listen_as_relay(&*network, &bind_address, handler, limits, security.clone(), login, targets)
                     .await;

@@ -17,7 +17,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
-use migration::propagate::deputies;
+use migration::propagate::best_suited_brokers;
 
 use super::verified_brokers::VerifiedBrokers;
 use super::{RelayListener, ServeOptions};
@@ -35,7 +35,7 @@ pub(super) struct RegisteredBrokers {
     cluster_id: String,
     authorizer: AclAuthorizer,
     named_users: NamedUsers,
-    has_foreign_builder: bool,
+    has_custom_principal_builder: bool,
     /// Counts up, so that requests are spread over all brokers.
     round_robin_counter: AtomicUsize,
 }
@@ -59,7 +59,7 @@ impl RegisteredBrokers {
             cluster_id: options.cluster_id.clone(),
             authorizer: options.admin.authorizer.clone().unwrap_or_default(),
             named_users: options.admin.named_users.clone(),
-            has_foreign_builder: relay.has_foreign_builder,
+            has_custom_principal_builder: relay.has_custom_principal_builder,
             round_robin_counter: AtomicUsize::new(0),
         }
     }
@@ -115,15 +115,16 @@ impl RelayTargets for RegisteredBrokers {
 
     fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool {
         // A custom principal builder or authorizer may use the client's address, and there is no way to find out.
-        if self.has_foreign_builder || self.named_users.has_foreign_authorizer {
-            return user
-                .is_none_or(|user| needs_plugin_to_authorize(user, &self.named_users, self.has_foreign_builder));
+        if self.has_custom_principal_builder || self.named_users.has_custom_authorizer {
+            return user.is_none_or(|user| {
+                needs_plugin_to_authorize(user, &self.named_users, self.has_custom_principal_builder)
+            });
         }
         may_authorize_by_host(&self.log.image(), &self.authorizer, user)
     }
 
-    fn needs_brokers_classes(&self, request: &Request, user: &KafkaPrincipal) -> bool {
-        needs_brokers_classes(request, user, &self.named_users, self.has_foreign_builder)
+    fn needs_broker_plugin(&self, request: &Request, user: &KafkaPrincipal) -> bool {
+        needs_broker_plugin(request, user, &self.named_users, self.has_custom_principal_builder)
     }
 
     async fn list_brokers(&self) -> Option<MetadataResponse> {
@@ -138,6 +139,7 @@ impl RelayTargets for RegisteredBrokers {
         Some(response.with_controller_id(controller.node_id).with_brokers(entries.chain([controller]).collect()))
     }
 
+    /// This controller is listed among the brokers only while it is active and a broker in ZooKeeper mode is running.
     async fn describe_self(&self) -> Option<MetadataResponseBroker> {
         let is_active = self.log.wait_for_leadership(None).await.ok()?.active;
         let is_listed = is_active
@@ -164,31 +166,33 @@ fn brokers_with_protocol<'a>(
     listener: &str,
     protocol: i16,
 ) -> Vec<(NodeId, &'a ListenerEndpoint)> {
-    let mut brokers = deputies(image, listener);
+    let mut brokers = best_suited_brokers(image, listener);
     brokers.retain(|(_, endpoint)| endpoint.security_protocol == protocol);
     brokers
 }
 
 /// Whether only the brokers' custom authorizer or principal builder could say what the client with this login may do.
-fn needs_plugin_to_authorize(user: &KafkaPrincipal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
-    let user = if has_foreign_builder { as_login(user) } else { user.clone() };
+fn needs_plugin_to_authorize(user: &KafkaPrincipal, named: &NamedUsers, has_custom_principal_builder: bool) -> bool {
+    // A custom principal builder hides the real principal, so the client is known only by its login. Those whom the
+    // operator has named as administrators need no plugin.
+    let user = if has_custom_principal_builder { as_login(user) } else { user.clone() };
     named.is_in_charge_of(&user) && !named.admins.contains(&user)
 }
 
-fn needs_brokers_classes(
+fn needs_broker_plugin(
     request: &Request,
     user: &KafkaPrincipal,
     named: &NamedUsers,
-    has_foreign_builder: bool,
+    has_custom_principal_builder: bool,
 ) -> bool {
-    let needs_plugin = needs_plugin_to_authorize(user, named, has_foreign_builder);
+    let needs_plugin = needs_plugin_to_authorize(user, named, has_custom_principal_builder);
     match request {
         Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) | Request::AlterClientQuotas(_) => needs_plugin,
         // A custom authorizer stores the ACLs itself.
-        Request::CreateAcls(_) | Request::DeleteAcls(_) => needs_plugin || named.has_foreign_authorizer,
+        Request::CreateAcls(_) | Request::DeleteAcls(_) => needs_plugin || named.has_custom_authorizer,
         // A custom principal builder determines who owns a token.
         Request::CreateDelegationToken(_) | Request::RenewDelegationToken(_) | Request::ExpireDelegationToken(_) => {
-            needs_plugin || has_foreign_builder
+            needs_plugin || has_custom_principal_builder
         }
         _ => false,
     }
@@ -251,10 +255,9 @@ mod tests {
             (false, true, "admin", [false, true, true, true]),
             (false, true, "root", [false, false, false, true]),
         ] {
-            named.has_foreign_authorizer = has_authorizer;
-            let found = requests
-                .each_ref()
-                .map(|it| needs_brokers_classes(it, &KafkaPrincipal::user(user), &named, has_builder));
+            named.has_custom_authorizer = has_authorizer;
+            let found =
+                requests.each_ref().map(|it| needs_broker_plugin(it, &KafkaPrincipal::user(user), &named, has_builder));
             assert_eq!(found, expected, "{has_authorizer} {has_builder} {user}");
         }
     }

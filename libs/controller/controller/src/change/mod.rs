@@ -267,7 +267,7 @@ pub fn decide(
             })
         }
         MetadataChange::AddAcl(_) | MetadataChange::RemoveAcl(_)
-            if *serves && (rules.authorizer.is_none() || rules.named_users.has_foreign_authorizer) =>
+            if *serves && (rules.authorizer.is_none() || rules.named_users.has_custom_authorizer) =>
         {
             refused(
                 KafkaError::SecurityDisabled,

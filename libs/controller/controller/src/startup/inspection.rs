@@ -14,7 +14,8 @@ use znodes::znode::path;
 /// How many children of the root are tried as chroots, for the hint in an error.
 const CHROOTS_TRIED_MAX: usize = 200;
 
-/// After this time a warning says that there is no session yet, because a wrong address fails only after 18 seconds.
+/// When to warn that there is no session yet. A wrong address fails only after the connection timeout, which is 18 s by
+/// default.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
 /// What the first inspection found.
@@ -144,6 +145,7 @@ async fn split_by_owner(session: &dyn ZkSession, names: Vec<String>) -> Result<(
     for (name, outcome) in names.into_iter().zip(outcomes) {
         match outcome {
             ReadOutcome::Data(node) if node.stat.ephemeral_owner == 0 => ownerless.push(name),
+            // One of our controllers, which has registered to stand in for a broker.
             ReadOutcome::Data(node) if is_controller(&node.data) => {}
             ReadOutcome::Data(_) => alive.push(name),
             // The broker has just gone.

@@ -59,7 +59,7 @@ pub fn add_uncompared(report: &mut RollReport, image: &MetadataImage, brokers: &
 
 /// Checks that a broker that has left `/brokers/ids` may be started in KRaft mode.
 fn check_start(report: &RollReport, id: NodeId) -> Result<(), Failure> {
-    report.check_compared(|other| other == id)?;
+    report.check_topic_ids_compared(|other| other == id)?;
     if report.place_of(id) == RollPlace::Down {
         return Ok(());
     }

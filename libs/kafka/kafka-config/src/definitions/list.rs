@@ -39,8 +39,8 @@ impl ConfigDefs {
         Ok(list.join(","))
     }
 
-    /// The list's current values. To Kafka, overrides for a single listener are not lists
-    /// (`KafkaConfigSchema.isSplittable`).
+    /// The list's current values. `name` is looked up exactly, so `listener.name.X.KEY` is refused as not a list, as in
+    /// Kafka (`KafkaConfigSchema.isSplittable`).
     fn list<'a>(&self, name: &str, current: Option<&'a str>) -> Result<Vec<&'a str>, ConfigRefusal> {
         let def = self.get(name).filter(|def| def.config_type == ConfigType::List);
         let def = def.ok_or_else(|| ConfigRefusal::NotAList { name: ShownValue::name(name) })?;

@@ -8,9 +8,9 @@ use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 
 use self::keys::{
-    ADVERTISED_LISTENERS, AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, INTER_BROKER_LISTENER,
-    INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES, KERBEROS_SERVICE, LISTENERS, MECHANISM, MECHANISMS, MESSAGE_FORMAT,
-    MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
+    ADVERTISED_LISTENERS, AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, ENABLED_MECHANISMS, INTER_BROKER_LISTENER,
+    INTER_BROKER_MECHANISM, INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES, KERBEROS_SERVICE, LISTENERS,
+    MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
@@ -34,9 +34,9 @@ pub mod keys {
     /// If empty, a certificate need not name its host.
     pub const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
     /// How brokers log in at each other.
-    pub const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+    pub const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
     /// How clients may log in.
-    pub const MECHANISMS: &str = "sasl.enabled.mechanisms";
+    pub const ENABLED_MECHANISMS: &str = "sasl.enabled.mechanisms";
     /// How Kerberos principals become users.
     pub const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
     /// The first part of the brokers' Kerberos principals.
@@ -65,8 +65,8 @@ const RELEVANT_KEYS: [&str; 21] = [
     INTER_BROKER_LISTENER,
     INTER_BROKER_SECURITY_PROTOCOL,
     PROTOCOL_MAP,
-    MECHANISM,
-    MECHANISMS,
+    INTER_BROKER_MECHANISM,
+    ENABLED_MECHANISMS,
     KERBEROS_RULES,
     KERBEROS_SERVICE,
     CLIENT_AUTH,
@@ -105,7 +105,7 @@ impl BrokerSettings {
     /// Picks the relevant ones from all settings of a broker. The others, passwords among them, are not kept.
     pub fn of<'a>(all: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let of_listener =
-            [CLIENT_AUTH, PRINCIPAL_RULES, PRINCIPAL_BUILDER, MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
+            [CLIENT_AUTH, PRINCIPAL_RULES, PRINCIPAL_BUILDER, ENABLED_MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
                 .map(|setting| format!(".{setting}"));
         let is_listener_setting =
             |key: &str| key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting));
@@ -214,7 +214,7 @@ impl BrokerSettings {
 
     /// The SASL mechanisms of the listener with this name, if it has SASL.
     pub fn list_mechanisms_at(&self, listener: &str) -> Vec<&str> {
-        let enabled = self.get_for_listener(listener, MECHANISMS).unwrap_or("GSSAPI");
+        let enabled = self.get_for_listener(listener, ENABLED_MECHANISMS).unwrap_or("GSSAPI");
         enabled.split(',').map(str::trim).collect()
     }
 

@@ -80,7 +80,7 @@ impl RelayTargets for ScriptedBroker {
         user.is_some_and(|user| user.name == "owner")
     }
 
-    fn needs_brokers_classes(&self, _: &Request, user: &KafkaPrincipal) -> bool {
+    fn needs_broker_plugin(&self, _: &Request, user: &KafkaPrincipal) -> bool {
         user.name == "owner"
     }
 

@@ -86,7 +86,7 @@ pub trait RelayTargets: Send + Sync + 'static {
 
     /// Whether this request needs a custom authorizer or principal builder, so that any broker in ZooKeeper mode can
     /// carry it out, but a controller can't.
-    fn needs_brokers_classes(&self, request: &Request, user: &KafkaPrincipal) -> bool;
+    fn needs_broker_plugin(&self, request: &Request, user: &KafkaPrincipal) -> bool;
 
     /// The response to a request for Metadata without topics, for a client whose requests are not relayed; `None` unless brokers
     /// send their clients to this controller.
@@ -147,7 +147,7 @@ fn refuse_if_brokers_classes_needed(
     user: &KafkaPrincipal,
     relay_targets: &dyn RelayTargets,
 ) -> Result<(), ConnectionError> {
-    if relay_targets.needs_brokers_classes(request, user) {
+    if relay_targets.needs_broker_plugin(request, user) {
         return Err(ConnectionError::new(format!(
             "{} of {user} is left to the brokers, which have the Java classes for it",
             request.name()

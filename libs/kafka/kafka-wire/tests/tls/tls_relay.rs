@@ -73,7 +73,7 @@ impl RelayTargets for OneBroker {
         false
     }
 
-    fn needs_brokers_classes(&self, _: &kafka_wire::server::Request, _: &kafka_common::KafkaPrincipal) -> bool {
+    fn needs_broker_plugin(&self, _: &kafka_wire::server::Request, _: &kafka_common::KafkaPrincipal) -> bool {
         false
     }
 

@@ -1,8 +1,8 @@
 //! Configs of topics and brokers. Passwords are decrypted, because the metadata log contains them in clear text, as
 //! Kafka's does.
 //!
-//! ZooKeeper can hold longer values than the log, which brokers create by appending, for example to lists of throttled
-//! replicas (KAFKA-18908).
+//! A value in ZooKeeper can be too long for a record of the log. Such values grow by appending, as the lists of
+//! throttled replicas do (KAFKA-18908).
 
 use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
@@ -20,6 +20,7 @@ use kafka_config::kraft_mode::in_metadata::clean_broker_list_value;
 #[derive(Debug, Clone, Copy)]
 enum ConfigOwner<'a> {
     Topic(&'a str),
+    /// `None` stands for the default of all brokers.
     Broker(Option<NodeId>),
 }
 

@@ -2,7 +2,7 @@
 //! "hold".
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -81,12 +81,13 @@ impl HoldInspector<'_> {
         machine.run("find what still needs ZooKeeper or the old release", &script).await
     }
 
-    async fn read_service(&self, launch: &ScriptOutput) -> Result<BrokerService, Failure> {
-        let unit = ServiceUnit::parse_with_ours(&self.service, &launch.text("unit"));
-        let supplied = parse_variables(launch);
+    async fn read_service(&self, launch_files: &ScriptOutput) -> Result<BrokerService, Failure> {
+        let unit = ServiceUnit::parse_with_ours(&self.service, &launch_files.text("unit"));
+        let supplied = parse_variables(launch_files);
         let in_force = unit.render_settings();
         let programs = Vec::from_iter(unit.list_programs().into_iter().filter(|program| in_force.contains(program)));
 
+        // `:` does nothing, so that each further command can begin with a semicolon.
         let mut reading = shell_command!(":");
         for (number, program) in programs.iter().enumerate() {
             reading += shell_command!("; read_script script-{} {}", number, program);
@@ -100,10 +101,10 @@ impl HoldInspector<'_> {
         Ok(BrokerService { unit, supplied, scripts, stop_timeout_seconds: None, has_neighbours: false })
     }
 
-    fn search_for_zookeeper(&self, launch: &ScriptOutput, service: &BrokerService) -> HoldSearch {
+    fn search_for_zookeeper(&self, launch_files: &ScriptOutput, service: &BrokerService) -> HoldSearch {
         let Self { host, service: name, .. } = self;
         let mut search = HoldSearch::default();
-        search.holds.extend(launch.text("users").lines().map(|user| format!("{host}: {user}")));
+        search.holds.extend(launch_files.text("clients").lines().map(|client| format!("{host}: {client}")));
         search.searched.insert("the open connections on the brokers' machines".to_owned());
         if name.is_empty() {
             search.unjudged.insert(format!("{host}: what starts the broker, because it has no service"));
@@ -120,14 +121,14 @@ impl HoldInspector<'_> {
     }
 
     /// Each text that decides how the broker starts, with its variables expanded, by the name of its place.
-    fn list_launch_texts(&self, launch: &ScriptOutput, service: &BrokerService) -> Vec<(String, String)> {
+    fn list_launch_texts(&self, launch_files: &ScriptOutput, service: &BrokerService) -> Vec<(String, String)> {
         let home = self.file.brokers.directory_of(self.id);
         let mut texts = vec![
-            (format!("{home}/{CONFIG_FILE}"), launch.text("settings")),
-            (format!("{home}/{ENVIRONMENT_FILE}"), launch.text("environment")),
-            (format!("{home}/{}", launch::LAUNCHER), launch.text("launcher")),
+            (format!("{home}/{CONFIG_FILE}"), launch_files.text("settings")),
+            (format!("{home}/{ENVIRONMENT_FILE}"), launch_files.text("environment")),
+            (format!("{home}/{}", launch::LAUNCHER), launch_files.text("launcher")),
             (format!("{} or one of its drop-ins", self.service), service.unit.render_settings()),
-            (format!("an EnvironmentFile of {}", self.service), launch.text("variable-files")),
+            (format!("an EnvironmentFile of {}", self.service), launch_files.text("variable-files")),
         ];
         texts.extend(service.scripts.clone());
         for (_, text) in &mut texts {
@@ -136,50 +137,50 @@ impl HoldInspector<'_> {
         texts
     }
 
-    /// Reports the `targets` of the paths in these texts, the `links` in the new release and in the log directories, and
-    /// the `users` of the old release's folders.
+    /// The output has three sections. `targets` says where the paths in `texts` lead, `links` has the symbolic links in
+    /// the new release and in `log_dirs`, and `dependents` is whatever uses one of `old_folders`.
     async fn follow_paths(
         &self,
-        launch: &ScriptOutput,
         texts: &[(String, String)],
+        log_dirs: &[PathBuf],
         old_folders: &[&str],
     ) -> Result<ScriptOutput, Failure> {
         let named =
             String::from_iter(texts.iter().flat_map(|(_, text)| list_paths(text)).map(|path| format!("{path}\n")));
-        let settings = Properties::from_latin1(launch.bytes("settings").unwrap_or_default()).unwrap_or_default();
-        let log_dirs: ShellCommand =
-            BrokerConfig::from(settings).log_dirs().iter().map(|dir| shell_command!(" {}", dir)).collect();
-        let mut users = ShellCommand::default();
+        let log_dirs: ShellCommand = log_dirs.iter().map(|dir| shell_command!(" {}", dir)).collect();
+        let mut list_dependents = ShellCommand::default();
         for folder in old_folders {
-            users += shell_command!("list_release_users {} {}; ", self.service, folder);
+            list_dependents += shell_command!("list_release_users {} {}; ", self.service, folder);
         }
 
-        let reading = shell_command!(
-            "follow_paths {} | emit targets; follow_links {}{} | emit links; {{ {}}} | emit users",
-            encode(named),
-            self.file.brokers.release,
-            log_dirs,
-            users
-        );
+        let mut reading = shell_command!("follow_paths {} | emit targets; ", encode(named));
+        reading += shell_command!("follow_links {}{} | emit links; ", self.file.brokers.release, log_dirs);
+        reading += shell_command!("{{ {} }} | emit dependents", list_dependents);
         self.call(reading).await
     }
 
     async fn search_for_old_release(
         &self,
-        launch: &ScriptOutput,
+        launch_files: &ScriptOutput,
         service: &BrokerService,
     ) -> Result<HoldSearch, Failure> {
         let host = self.host;
         let mut search = HoldSearch::default();
-        let environment = launch.text("environment");
+        let environment = launch_files.text("environment");
         let folders = find_old_release(&environment);
         if folders.is_empty() {
             search.unjudged.insert(format!("{host}: everything, because the folder of the old release is not known"));
             return Ok(search);
         }
 
-        let texts = self.list_launch_texts(launch, service);
-        let output = self.follow_paths(launch, &texts, &folders).await?;
+        let texts = self.list_launch_texts(launch_files, service);
+        let mut log_dirs = Vec::new();
+        if let Some(Ok(settings)) = launch_files.bytes("settings").map(Properties::from_latin1) {
+            log_dirs = BrokerConfig::from(settings).log_dirs();
+        } else {
+            search.unjudged.insert(format!("{host}: its log directories, because {CONFIG_FILE} can't be read"));
+        }
+        let output = self.follow_paths(&texts, &log_dirs, &folders).await?;
 
         let is_old = |path: &str| folders.iter().any(|folder| Path::new(path).starts_with(folder));
         let targets = output.text("targets");
@@ -201,7 +202,7 @@ impl HoldInspector<'_> {
                 search.holds.insert(format!("{host}: {link} leads to {target}"));
             }
         }
-        search.holds.extend(output.text("users").lines().map(|user| format!("{host}: {user}")));
+        search.holds.extend(output.text("dependents").lines().map(|dependent| format!("{host}: {dependent}")));
 
         search.searched.extend([
             "the paths in each broker's file, service, scripts and variables, and where their links lead".to_owned(),
@@ -219,13 +220,13 @@ impl HoldInspector<'_> {
         let ports: ShellCommand = ports.iter().map(|port| shell_command!(" {}", format!("{port:04X}"))).collect();
         let home = self.file.brokers.directory_of(self.id);
         let reading =
-            shell_command!("list_zookeeper_users{} | emit users; read_launch_files {} {}", ports, self.service, home);
-        let launch = self.call(reading).await?;
+            shell_command!("list_zookeeper_users{} | emit clients; read_launch_files {} {}", ports, self.service, home);
+        let launch_files = self.call(reading).await?;
 
-        let service = self.read_service(&launch).await?;
+        let service = self.read_service(&launch_files).await?;
         Ok(MachineHolds {
-            on_zookeeper: self.search_for_zookeeper(&launch, &service),
-            on_old_release: self.search_for_old_release(&launch, &service).await?,
+            on_zookeeper: self.search_for_zookeeper(&launch_files, &service),
+            on_old_release: self.search_for_old_release(&launch_files, &service).await?,
         })
     }
 }

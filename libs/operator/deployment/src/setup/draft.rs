@@ -15,8 +15,8 @@ use kafka_config::controller_config::keys;
 use kafka_config::jaas::{self, JaasSections, LoginModule};
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
 use kafka_wire::client::keys::{
-    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
-    PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
+    AUTHORIZER, CLIENT_AUTH, ENABLED_MECHANISMS, INTER_BROKER_MECHANISM, KERBEROS_RULES, KERBEROS_SERVICE,
+    PRINCIPAL_BUILDER, PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
 };
 use kafka_wire::client::{BrokerSettings, OAUTHBEARER, key_at};
 use kafka_wire::kerberos::GSSAPI;
@@ -338,7 +338,7 @@ impl<'a> ControllerDraft<'a> {
 
     fn add_keytabs(&mut self) {
         let has_kerberos = |name: &String| {
-            self.get_for_listener(name, MECHANISMS)
+            self.get_for_listener(name, ENABLED_MECHANISMS)
                 .unwrap_or(GSSAPI)
                 .split(',')
                 .any(|mechanism| mechanism.trim() == GSSAPI)
@@ -365,7 +365,7 @@ impl<'a> ControllerDraft<'a> {
             return;
         }
 
-        let mechanism = self.broker.get(MECHANISM).unwrap_or(GSSAPI);
+        let mechanism = self.broker.get(INTER_BROKER_MECHANISM).unwrap_or(GSSAPI);
         self.settings.set(&key("security.protocol"), protocol);
         self.settings.set(&key("sasl.mechanism"), mechanism);
         if mechanism == GSSAPI {
@@ -442,7 +442,7 @@ impl<'a> ControllerDraft<'a> {
         if !self.protocol_of(listener).sasl {
             return None;
         }
-        match self.broker.get(MECHANISM).unwrap_or(GSSAPI) {
+        match self.broker.get(INTER_BROKER_MECHANISM).unwrap_or(GSSAPI) {
             // With custom mapping rules we can't tell which name the principal gets.
             GSSAPI if self.get_for_listener(listener, KERBEROS_RULES).is_some() => None,
             GSSAPI => Some(self.keytab_login(listener).service),

@@ -60,7 +60,7 @@ impl<'a> BrokerRoll<'a> {
             return Err(no_such_broker(*unknown, &report));
         }
         report.check_nothing_lost()?;
-        report.check_compared(|id| self.question.is_about(id))?;
+        report.check_topic_ids_compared(|id| self.question.is_about(id))?;
 
         let is_due = |id: &NodeId| self.question.is_about(*id) && report.permit_holder(*id).is_none();
         let due: Vec<NodeId> = report.list(RollPlace::is_remaining).into_iter().filter(is_due).collect();

@@ -41,6 +41,11 @@ fn has_complete_copy(status: &StatusReport) -> bool {
 }
 
 impl ControllerSurvey {
+    /// The machines that have answered.
+    pub(crate) fn reachable(&self) -> Vec<&SurveyedMachine> {
+        self.select(|_| true)
+    }
+
     /// The machines that have answered, and whose state satisfies `predicate`.
     pub(crate) fn select(&self, predicate: impl Fn(&ControllerState) -> bool) -> Vec<&SurveyedMachine> {
         self.machines.iter().filter(|machine| machine.state.as_ref().is_ok_and(&predicate)).collect()

@@ -7,7 +7,7 @@ use diagnostics::Code;
 use kafka_common::KafkaPrincipal;
 use kafka_config::SecurityProtocol;
 use kafka_config::controller_config::keys;
-use kafka_wire::client::keys::{MECHANISM, VERIFY_HOST};
+use kafka_wire::client::keys::{INTER_BROKER_MECHANISM, VERIFY_HOST};
 use kafka_wire::client::{BrokerSettings, OAUTHBEARER, is_loopback, key_at};
 use metadata_core::id::NodeId;
 
@@ -49,7 +49,7 @@ pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
 
     let sends_password = |broker: &BrokerSettings| {
         is_in_clear(broker.protocol_of(&broker.inter_broker_listener()))
-            && matches!(broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER))
+            && matches!(broker.get(INTER_BROKER_MECHANISM), Some("PLAIN" | OAUTHBEARER))
     };
     if facts.brokers.known_settings().any(|(_, _, settings)| sends_password(&settings)) {
         return Vec::new();
@@ -404,7 +404,8 @@ mod tests {
             ("PLAINTEXT", "PLAINTEXT", "GSSAPI", false),
         ] {
             let mut facts = with_file(&format!("CONTROLLER:{own_listener}"), &[]);
-            let settings = BrokerSettings::of([("security.inter.broker.protocol", between), (MECHANISM, mechanism)]);
+            let settings =
+                BrokerSettings::of([("security.inter.broker.protocol", between), (INTER_BROKER_MECHANISM, mechanism)]);
             facts.brokers.settings.insert(NodeId(1), settings);
             assert_eq!(
                 password_in_clear(&facts).len(),

@@ -76,7 +76,7 @@ impl RollReport {
     ///
     /// # Errors
     /// Blocked, with the ways out.
-    pub fn check_compared(&self, is_selected: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
+    pub fn check_topic_ids_compared(&self, is_selected: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
         let uncompared = self.brokers.keys().copied().filter(|id| self.is_uncompared(*id) && is_selected(*id));
         let reasons: Vec<_> = uncompared.map(|id| RollObstacle::TopicIdsUncompared(id).to_string()).collect();
         if reasons.is_empty() {
@@ -86,7 +86,7 @@ impl RollReport {
             .whys(reasons)
             .next_by(
                 OperatorAction::ShowStatus,
-                "let it run with its old file where the controllers reach it, then see which ids differ",
+                "start it with its old configuration where the controllers can reach it, then see which topic ids differ",
             )
             .next("if it is gone for good, reassign its replicas, and delete the topics that only it had"))
     }
@@ -98,6 +98,7 @@ impl RollReport {
     /// # Errors
     /// Blocked, with the brokers.
     pub fn check_none_vanished(&self, restarted: &BTreeSet<NodeId>, at_once: usize) -> Result<(), Failure> {
+        // A broker whose topic ids were never compared has been away since the takeover.
         let is_explained =
             |id: NodeId| self.permit_holder(id).is_some() || restarted.contains(&id) || self.is_uncompared(id);
         let mut vanished = self.list(RollPlace::is_away);

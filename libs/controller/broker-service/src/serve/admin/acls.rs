@@ -78,7 +78,7 @@ impl AdminService {
     /// Fails unless one of Kafka's own authorizers is configured. Otherwise ACLs in the log would have no effect, and a
     /// permission would seem revoked although it still applies.
     pub(super) fn require_authorizer(&self) -> Result<(), KafkaError> {
-        let are_applied = self.options.authorizer.is_some() && !self.options.named_users.has_foreign_authorizer;
+        let are_applied = self.options.authorizer.is_some() && !self.options.named_users.has_custom_authorizer;
         if are_applied { Ok(()) } else { Err(KafkaError::SecurityDisabled) }
     }
 }

@@ -83,7 +83,7 @@ impl RelayTargets for One {
         self.authorizes_by_host
     }
 
-    fn needs_brokers_classes(&self, request: &Request, _: &KafkaPrincipal) -> bool {
+    fn needs_broker_plugin(&self, request: &Request, _: &KafkaPrincipal) -> bool {
         self.has_foreign_class && matches!(request, Request::IncrementalAlterConfigs(_))
     }
 

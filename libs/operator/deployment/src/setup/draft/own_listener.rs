@@ -12,7 +12,9 @@ use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys;
 use kafka_config::jaas::{self, LoginModule};
 use kafka_config::{Properties, SecurityProtocol};
-use kafka_wire::client::keys::{AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, MECHANISM, MECHANISMS, VERIFY_HOST};
+use kafka_wire::client::keys::{
+    AUTHORIZER, CLIENT_AUTH, ENABLED_MECHANISMS, INTER_BROKER_MECHANISM, KERBEROS_RULES, VERIFY_HOST,
+};
 use kafka_wire::client::{OAUTHBEARER, key_at};
 use kafka_wire::kerberos::GSSAPI;
 
@@ -34,13 +36,15 @@ impl ControllerDraft<'_> {
 
         // PLAIN sends the password itself, so it gets TLS, unless the brokers already send theirs in the same way.
         let uses_plain = sasl && !self.uses_kerberos_between_brokers();
-        let brokers_send_passwords = protocol.sasl && matches!(self.broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER));
+        let brokers_send_passwords =
+            protocol.sasl && matches!(self.broker.get(INTER_BROKER_MECHANISM), Some("PLAIN" | OAUTHBEARER));
         let needs_tls_for_passwords = uses_plain && !brokers_send_passwords;
         SecurityProtocol { tls: protocol.tls || needs_tls_for_passwords, sasl }
     }
 
     fn uses_kerberos_between_brokers(&self) -> bool {
-        self.protocol_of(&self.inter_broker_listener()).sasl && self.broker.get(MECHANISM).unwrap_or(GSSAPI) == GSSAPI
+        self.protocol_of(&self.inter_broker_listener()).sasl
+            && self.broker.get(INTER_BROKER_MECHANISM).unwrap_or(GSSAPI) == GSSAPI
     }
 
     /// The key of a setting for the controllers' own listener.
@@ -52,7 +56,7 @@ impl ControllerDraft<'_> {
         let inter_broker = self.inter_broker_listener();
         let own_listener = self.broker.controllers_listener();
         if self.uses_kerberos_between_brokers() {
-            self.settings.set(&self.own_key(MECHANISMS), GSSAPI);
+            self.settings.set(&self.own_key(ENABLED_MECHANISMS), GSSAPI);
             self.settings
                 .set_template(&self.own_key("gssapi.sasl.jaas.config"), &self.keytab_login(&inter_broker).module);
             self.copy_for_listener(&[KERBEROS_RULES], &inter_broker, own_listener);
@@ -173,7 +177,7 @@ impl ControllerDraft<'_> {
             }
         };
 
-        self.settings.set(&self.own_key(MECHANISMS), "PLAIN");
+        self.settings.set(&self.own_key(ENABLED_MECHANISMS), "PLAIN");
         self.settings.set(&key, module.text());
         let names = module.options.keys().filter_map(|option| option.strip_prefix(jaas::USER_OPTION_PREFIX));
         self.add_super_users(names);

@@ -137,7 +137,7 @@ impl Rollout<'_> {
         // The leader is restarted last.
         in_turn.sort_by_key(|(machine, _)| machine.leads());
         self.replace_in_turn(survey, &in_turn).await?;
-        self.save_setup(&controllers.select(|_| true)).await
+        self.save_setup(&controllers.reachable()).await
     }
 
     pub(crate) async fn save_setup(&self, machines: &[&SurveyedMachine]) -> Result<(), Failure> {

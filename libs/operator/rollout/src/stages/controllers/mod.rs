@@ -37,12 +37,14 @@ impl MigrationStage for ControllersStage {
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         survey.controllers.require_all_machines()?;
+        // Only its refusals matter here.
         deployment::find_lost_logs(survey, &rollout.options)?;
-        let is_left_behind = |state: &BrokerState| {
-            state.is_switched() || state.file.has_migration_block() && !survey.controllers.has_log_of_ours()
-        };
+
+        let has_log = survey.controllers.has_log_of_ours();
+        let is_from_earlier_attempt =
+            |state: &BrokerState| state.is_switched() || (state.file.has_migration_block() && !has_log);
         if !survey.has_migration()?
-            && let Some((id, _)) = survey.seen_brokers().find(|(_, state)| is_left_behind(state))
+            && let Some((id, _)) = survey.seen_brokers().find(|(_, state)| is_from_earlier_attempt(state))
         {
             return Err(Failure::blocked(format!(
                 "broker {id} is still set up for the controllers of an earlier attempt"
@@ -50,8 +52,8 @@ impl MigrationStage for ControllersStage {
             .next("`zk2kraft rollback` returns it; then begin again"));
         }
 
-        // In migration mode a rollback ends with restarts that remove the migration settings. No controller runs by
-        // then, so no permit would keep this run from interfering with them.
+        // A rollback may still be restarting brokers to remove their migration settings. Its controllers have stopped,
+        // so no permit protects those restarts from this run.
         if rollout.route.uses_migration_mode
             && survey.controllers.count_data_dirs(|dir| dir == DataDirState::RolledBack) > 0
         {
@@ -60,7 +62,7 @@ impl MigrationStage for ControllersStage {
         }
 
         // Nothing is copied to a machine before the cluster has passed the checks.
-        if !survey.controllers.has_log_of_ours() {
+        if !has_log {
             rollout.check_cluster().await?;
         }
         let hosts: Vec<_> = survey.controllers.machines.iter().map(|machine| machine.host.as_str()).collect();
@@ -68,7 +70,10 @@ impl MigrationStage for ControllersStage {
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
-        if survey.controllers.require_all_machines().is_err() && survey.has_migration() != Ok(false) {
+        let is_any_unreachable = survey.controllers.require_all_machines().is_err();
+        let may_be_migrating = survey.has_migration().unwrap_or(true);
+        // The check below will then fail, but a migration that is under way needs its quorum meanwhile.
+        if is_any_unreachable && may_be_migrating {
             rollout.start_reachable_controllers(&survey.controllers).await?;
         }
         self.check(rollout, survey).await?;
@@ -83,7 +88,7 @@ impl MigrationStage for ControllersStage {
 
     /// ZooKeeper is asked again once the controllers have stopped, because until then one could still take over.
     async fn undo(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
-        let reachable = survey.controllers.select(|_| true);
+        let reachable = survey.controllers.reachable();
         if rollout.read_zookeeper().await?.has_migration {
             return Err(Failure::blocked("ZooKeeper still shows a migration, so no controller was removed")
                 .next("run the same command again"));
@@ -112,7 +117,7 @@ impl MigrationStage for ControllersStage {
 impl Rollout<'_> {
     /// Reads and joins the controllers' audit logs: who has asked them for what, as lines of JSON.
     pub(super) async fn read_audit_logs(&self, survey: &ControllerSurvey) -> Result<Vec<u8>, Failure> {
-        let read = survey.select(|_| true).into_iter().map(|SurveyedMachine { id, host, .. }| {
+        let read = survey.reachable().into_iter().map(|SurveyedMachine { id, host, .. }| {
             self.controllers.call(format!("the audit log on {host}"), QUERY, |port| port.read_audit_log(*id))
         });
         Ok(try_join_all(read).await?.concat())

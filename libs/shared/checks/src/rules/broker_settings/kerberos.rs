@@ -1,7 +1,7 @@
 //! Whether the controllers would check Kerberos tickets as a broker does: at each listener where they stand in for
 //! a broker, and at their own listener.
 
-use kafka_wire::client::keys::{KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS};
+use kafka_wire::client::keys::{ENABLED_MECHANISMS, INTER_BROKER_MECHANISM, KERBEROS_RULES, KERBEROS_SERVICE};
 use kafka_wire::client::{BrokerSettings, key_at};
 use kafka_wire::kerberos::GSSAPI;
 
@@ -23,7 +23,8 @@ fn has_sasl(broker: &BrokerSettings, listener: &str) -> bool {
 }
 
 fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
-    let mechanisms = broker.get_for_listener(listener, MECHANISMS).or(broker.get(MECHANISM)).unwrap_or(GSSAPI);
+    let mechanisms =
+        broker.get_for_listener(listener, ENABLED_MECHANISMS).or(broker.get(INTER_BROKER_MECHANISM)).unwrap_or(GSSAPI);
     mechanisms.split(',').any(|mechanism| mechanism.trim() == GSSAPI)
 }
 
@@ -32,27 +33,28 @@ fn find_listener_mismatch(
     broker: &BrokerSettings,
     controllers: &ControllerFacts,
 ) -> Option<SettingFault> {
-    let module = key_at(listener, "gssapi.sasl.jaas.config");
-    let ours = controllers.kerberos.get(listener).map(|service| service.name());
+    let jaas_key = key_at(listener, "gssapi.sasl.jaas.config");
+    let our_service = controllers.kerberos.get(listener).map(|service| service.name());
     if !has_kerberos(broker, listener) {
-        if ours.is_some() {
+        if our_service.is_some() {
             let cause = format!("listener {listener} does not accept Kerberos, but the controllers would");
-            return Some((cause, format!("remove {module} from {CONTROLLERS_FILE}")));
+            return Some((cause, format!("remove {jaas_key} from {CONTROLLERS_FILE}")));
         }
         return None;
     }
 
-    let Some(ours) = ours else {
+    let Some(our_service) = our_service else {
         let cause = format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it");
-        return Some((cause, format!("write {module} into {CONTROLLERS_FILE}, as in docs/guides/kerberos.md")));
+        return Some((cause, format!("write {jaas_key} into {CONTROLLERS_FILE}, as in docs/guides/kerberos.md")));
     };
 
-    if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE)
-        && theirs != ours
+    if let Some(broker_service) = broker.get_for_listener(listener, KERBEROS_SERVICE)
+        && broker_service != our_service
     {
-        let cause =
-            format!("{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}");
-        return Some((cause, format!("give each controller the principal {theirs}/HOST in {module}")));
+        let cause = format!(
+            "{KERBEROS_SERVICE} is {broker_service}, but the controllers' principal at {listener} begins with {our_service}"
+        );
+        return Some((cause, format!("give each controller the principal {broker_service}/HOST in {jaas_key}")));
     }
     find_rules_mismatch(broker, listener, controllers, listener)
 }
@@ -71,25 +73,29 @@ fn find_own_listener_mismatch(broker: &BrokerSettings, controllers: &ControllerF
     find_rules_mismatch(broker, &inter_broker, controllers, own_listener)
 }
 
-/// Compares the principal-to-local rules of the broker's listener `theirs` with those of the controllers' listener `ours`.
+/// Compares the principal-to-local rules of a listener of the broker with those of a listener of the controllers.
 fn find_rules_mismatch(
     broker: &BrokerSettings,
-    theirs: &str,
+    broker_listener: &str,
     controllers: &ControllerFacts,
-    ours: &str,
+    controller_listener: &str,
 ) -> Option<SettingFault> {
     let rules = |settings: &BrokerSettings, listener| {
         let rules = settings.get_for_listener(listener, KERBEROS_RULES).unwrap_or("DEFAULT");
         rules.split(',').map(str::trim).collect::<Vec<_>>().join(",")
     };
-    let wanted = rules(broker, theirs);
-    if wanted == rules(&controllers.file, ours) {
+    let wanted = rules(broker, broker_listener);
+    if wanted == rules(&controllers.file, controller_listener) {
         return None;
     }
-    let cause =
-        format!("listener {theirs} has other rules for the names of Kerberos users than the controllers' {ours}");
-    let remedy =
-        format!("write {}={} into {CONTROLLERS_FILE}", key_at(ours, KERBEROS_RULES), wanted.replace('\\', "\\\\"));
+    let cause = format!(
+        "listener {broker_listener} has other rules for the names of Kerberos users than the controllers' {controller_listener}"
+    );
+    let remedy = format!(
+        "write {}={} into {CONTROLLERS_FILE}",
+        key_at(controller_listener, KERBEROS_RULES),
+        wanted.replace('\\', "\\\\")
+    );
     Some((cause, remedy))
 }
 
@@ -110,9 +116,9 @@ mod tests {
         for (settings, service, expected) in [
             (&[][..], Some("kafka"), None),
             (&[(KERBEROS_SERVICE, "kafka"), (KERBEROS_RULES, "DEFAULT")], Some("kafka"), None),
-            (&[(MECHANISMS, "GSSAPI"), ("listener.name.in.sasl.enabled.mechanisms", "PLAIN")], None, None),
-            (&[(MECHANISMS, "PLAIN, GSSAPI")], None, Some("write listener.name.in.gssapi.sasl.jaas.config")),
-            (&[(MECHANISMS, "PLAIN")], Some("kafka"), Some("remove listener.name.in.gssapi")),
+            (&[(ENABLED_MECHANISMS, "GSSAPI"), ("listener.name.in.sasl.enabled.mechanisms", "PLAIN")], None, None),
+            (&[(ENABLED_MECHANISMS, "PLAIN, GSSAPI")], None, Some("write listener.name.in.gssapi.sasl.jaas.config")),
+            (&[(ENABLED_MECHANISMS, "PLAIN")], Some("kafka"), Some("remove listener.name.in.gssapi")),
             (&[(KERBEROS_SERVICE, "kafka")], Some("controller"), Some("kafka/HOST")),
             (&[(KERBEROS_RULES, r"RULE:[1:$1](a\.b), DEFAULT")], Some("kafka"), Some(r"=RULE:[1:$1](a\\.b),DEFAULT")),
         ] {

@@ -29,7 +29,7 @@ use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP
 use kafka_config::controller_config::keys::relay;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 use kafka_wire::client::keys::{
-    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, MESSAGE_FORMAT, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
+    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, INTER_BROKER_MECHANISM, MESSAGE_FORMAT, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
     PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 use kafka_wire::client::{BrokerSettings, OAUTHBEARER, SaslMechanism, key_at};
@@ -267,9 +267,9 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
         return None;
     }
     let is_known = |name: &str| [GSSAPI, OAUTHBEARER].contains(&name) || name.parse::<SaslMechanism>().is_ok();
-    let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
+    let other = broker.get(INTER_BROKER_MECHANISM).filter(|name| !is_known(name))?;
     let cause = format!(
-        "brokers authenticate to each other with {other} ({MECHANISM}), which zk2kraft's controllers don't support"
+        "brokers authenticate to each other with {other} ({INTER_BROKER_MECHANISM}), which zk2kraft's controllers don't support"
     );
     Some((cause, "switch them to PLAIN, SCRAM, Kerberos, OAUTHBEARER or mTLS first".to_owned()))
 }

@@ -1,5 +1,5 @@
 use kafka_wire::client::KNOWN_AUTHORIZERS;
-use kafka_wire::client::keys::{INTER_BROKER_LISTENER, MECHANISMS};
+use kafka_wire::client::keys::{ENABLED_MECHANISMS, INTER_BROKER_LISTENER};
 use metadata_core::id::NodeId;
 
 use super::*;
@@ -101,20 +101,25 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
             &plain,
             &[(Code::ListenerMismatch, "inter.broker.listener.name=OUT")],
         ),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN")], &plain, &[(Code::ListenerMismatch, "IN:SASL_PLAINTEXT")]),
-        ("PLAINTEXT", &[], &sasl, &[(Code::ListenerMismatch, "IN:PLAINTEXT")]),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN")], &sasl, &[]),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "SCRAM-SHA-512")], &sasl, &[]),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "OAUTHBEARER")], &sasl, &[]),
         (
             "SASL_PLAINTEXT",
-            &[(MECHANISM, "OAUTHBEARER"), (PRINCIPAL_BUILDER, "a.Own")],
+            &[(INTER_BROKER_MECHANISM, "PLAIN")],
+            &plain,
+            &[(Code::ListenerMismatch, "IN:SASL_PLAINTEXT")],
+        ),
+        ("PLAINTEXT", &[], &sasl, &[(Code::ListenerMismatch, "IN:PLAINTEXT")]),
+        ("SASL_PLAINTEXT", &[(INTER_BROKER_MECHANISM, "PLAIN")], &sasl, &[]),
+        ("SASL_PLAINTEXT", &[(INTER_BROKER_MECHANISM, "SCRAM-SHA-512")], &sasl, &[]),
+        ("SASL_PLAINTEXT", &[(INTER_BROKER_MECHANISM, "OAUTHBEARER")], &sasl, &[]),
+        (
+            "SASL_PLAINTEXT",
+            &[(INTER_BROKER_MECHANISM, "OAUTHBEARER"), (PRINCIPAL_BUILDER, "a.Own")],
             &sasl,
             &[(Code::BrokerLogin, "a.Own")],
         ),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "OWN")], &sasl, &[(Code::BrokerLogin, "OWN")]),
+        ("SASL_PLAINTEXT", &[(INTER_BROKER_MECHANISM, "OWN")], &sasl, &[(Code::BrokerLogin, "OWN")]),
         ("SASL_PLAINTEXT", &[], &sasl, &[(Code::BrokerLogin, "keytab")]),
-        ("PLAINTEXT", &[(MECHANISM, "GSSAPI")], &plain, &[]),
+        ("PLAINTEXT", &[(INTER_BROKER_MECHANISM, "GSSAPI")], &plain, &[]),
         ("SSL", &[], &tls, &[]),
         ("SSL", &[(CLIENT_AUTH, "required")], &tls, &[(Code::BrokerLogin, "ssl.truststore.location")]),
         ("SSL", &[(CLIENT_AUTH, "required")], &mutual, &[]),
@@ -135,20 +140,25 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
         ),
         (
             "SASL_PLAINTEXT",
-            &[(MECHANISM, "PLAIN"), ("listener.name.in.principal.builder.class", "a.Own")],
+            &[(INTER_BROKER_MECHANISM, "PLAIN"), ("listener.name.in.principal.builder.class", "a.Own")],
             &sasl,
             &[(Code::BrokerLogin, "a.Own")],
         ),
         (
             "SASL_PLAINTEXT",
             &[
-                (MECHANISM, "PLAIN"),
+                (INTER_BROKER_MECHANISM, "PLAIN"),
                 (PRINCIPAL_BUILDER, "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
             ],
             &sasl,
             &[],
         ),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN"), ("listener.name.out.principal.builder.class", "a.Own")], &sasl, &[]),
+        (
+            "SASL_PLAINTEXT",
+            &[(INTER_BROKER_MECHANISM, "PLAIN"), ("listener.name.out.principal.builder.class", "a.Own")],
+            &sasl,
+            &[],
+        ),
         ("PLAINTEXT", &[(PRINCIPAL_BUILDER, "a.Own")], &plain, &[]),
         (
             "PLAINTEXT",
@@ -156,17 +166,22 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
             &plain,
             &[(Code::BrokerLogin, "a.Own")],
         ),
-        ("SASL_SSL", &[(MECHANISM, "PLAIN"), (CLIENT_AUTH, "required")], &sasl_ssl, &[]),
+        ("SASL_SSL", &[(INTER_BROKER_MECHANISM, "PLAIN"), (CLIENT_AUTH, "required")], &sasl_ssl, &[]),
         (
             "SASL_SSL",
-            &[(MECHANISM, "PLAIN"), ("listener.name.in.ssl.client.auth", "required")],
+            &[(INTER_BROKER_MECHANISM, "PLAIN"), ("listener.name.in.ssl.client.auth", "required")],
             &sasl_ssl,
             &[(Code::BrokerLogin, "write listener.name.in.ssl.client.auth=required")],
         ),
-        ("SASL_SSL", &[(MECHANISM, "PLAIN"), ("listener.name.in.ssl.client.auth", "required")], &both, &[]),
         (
             "SASL_SSL",
-            &[(MECHANISM, "PLAIN")],
+            &[(INTER_BROKER_MECHANISM, "PLAIN"), ("listener.name.in.ssl.client.auth", "required")],
+            &both,
+            &[],
+        ),
+        (
+            "SASL_SSL",
+            &[(INTER_BROKER_MECHANISM, "PLAIN")],
             &both,
             &[(Code::BrokerLogin, "write listener.name.in.ssl.client.auth=none")],
         ),
@@ -249,8 +264,8 @@ fn every_row_of_the_table_can_be_found() {
         (PROTOCOL_MAP, "OTHER:SASL_SSL,IN:SASL_SSL,OUT:SSL"),
         (CLIENT_AUTH, "required"),
         ("listener.name.in.ssl.client.auth", "required"),
-        (MECHANISM, "OWN"),
-        (MECHANISMS, "OWN,GSSAPI"),
+        (INTER_BROKER_MECHANISM, "OWN"),
+        (ENABLED_MECHANISMS, "OWN,GSSAPI"),
         (AUTHORIZER, "a.Own"),
         (SET_ACL, "true"),
         (PER_IP, "0"),
