@@ -5,12 +5,13 @@
 use rollout_sim::{list_sweep_seeds, run_history};
 
 /// Seeds that have broken a rule before.
-const KEPT_SEEDS: [u64; 5] = [
+const KEPT_SEEDS: [u64; 6] = [
     31,            // A broker dies for good during a restart by the operator.
     2_293_736_082, // The old file of a broker is edited after its death, and then the broker is retired.
     5_001_760,     // A rollback is called off while a controller has lost its log.
     5_002_407,     // A rollback removes the only controller of a new log.
     3_437_623_932, // One controller has missed a rollback, and another dies during the next attempt.
+    2_834_457_541, // `rollback` runs again while the session of a broker that was killed for its restart still lasts.
 ];
 
 #[test]

@@ -113,9 +113,13 @@ impl ClusterMembers {
         matches!(self.mode_of(id), MemberMode::OnZooKeeper | MemberMode::InKraftMode)
     }
 
+    pub(super) fn has_open_permit(&self, id: NodeId) -> bool {
+        self.brokers.get(&id).is_some_and(|member| member.has_open_permit)
+    }
+
     /// Whether a restarted broker has registered in ZooKeeper mode since its restart.
     pub(super) fn has_arrived(&self, id: NodeId) -> bool {
-        self.brokers.get(&id).is_some_and(|member| member.mode == MemberMode::OnZooKeeper && !member.has_open_permit)
+        self.mode_of(id) == MemberMode::OnZooKeeper && !self.has_open_permit(id)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keeps a roll from restarting a broker that another run has only just launched. It does no IO.
 //!
-//! A switch continues even if its run is killed. Until the broker registers, the controllers report it as down, so the
-//! next run would otherwise restart it again.
+//! A switch continues even if its run is killed. Until the broker registers, the controllers report it as down, or as
+//! still in its old mode, so the next run would otherwise restart it again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::{RollStep, WaitReason};
 /// repaired its file.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(90);
 
-/// Brokers that run with their file for KRaft mode and have not registered, each with when that was first seen.
+/// Brokers that run with the file that the roll is to give them and have not registered, each with when that was first seen.
 #[derive(Default)]
 pub(super) struct StartingBrokers(BTreeMap<NodeId, Instant>);
 

@@ -30,7 +30,7 @@ pub(crate) enum WaitReason {
     NotRegistered(NodeId),
     /// A broker that is away can't be started, because its topic ids were never compared.
     StartUnsafe,
-    /// Another run has launched this broker in KRaft mode.
+    /// Another run has launched this broker.
     Starting(NodeId),
     /// This broker has yet to register in ZooKeeper mode.
     NotBackOnZooKeeper(NodeId),
@@ -63,7 +63,7 @@ impl fmt::Display for WaitReason {
                 write!(f, "broker {id} is alive in /brokers/ids, but not registered in the metadata log")
             }
             Self::StartUnsafe => f.write_str("a broker can't be started in KRaft mode yet"),
-            Self::Starting(id) => write!(f, "broker {id} is starting in KRaft mode"),
+            Self::Starting(id) => write!(f, "broker {id} is starting, and has not registered yet"),
             Self::NotBackOnZooKeeper(id) => write!(f, "broker {id} is not back in ZooKeeper mode yet"),
             Self::Switching(id) => write!(f, "an earlier restart of broker {id} is still in progress on its machine"),
             Self::PermitHeld { broker, holder } => {
@@ -101,7 +101,7 @@ mod tests {
             (StillOnZooKeeper(id), "broker 1 runs in ZooKeeper mode: was it started with its old file?"),
             (NotRegistered(id), "broker 1 is alive in /brokers/ids, but not registered in the metadata log"),
             (StartUnsafe, "a broker can't be started in KRaft mode yet"),
-            (Starting(id), "broker 1 is starting in KRaft mode"),
+            (Starting(id), "broker 1 is starting, and has not registered yet"),
             (NotBackOnZooKeeper(id), "broker 1 is not back in ZooKeeper mode yet"),
             (Switching(id), "an earlier restart of broker 1 is still in progress on its machine"),
             (

@@ -270,6 +270,7 @@ impl<'a> RollWatch<'a> {
         let step = on_zookeeper::decide_next_step(*goal, &needs, &self.members, &self.awaited, is_interrupted);
         let is_calm = self.members.obstacles.is_empty() && self.awaited.is_empty();
         let step = self.keep_order(step, |id| is_calm || !self.members.is_serving(id)).await?;
+        let step = self.starting.defer_restart(self.list_returning(), step, Instant::now());
 
         // Lost messages must not keep a broker that is down from being started, and don't concern a rollback that
         // restarts no broker.
@@ -361,6 +362,16 @@ impl<'a> RollWatch<'a> {
             return Ok(RollStep::Wait(unseen));
         }
         self.roll.rollout.judge_restart(report, self.last_return).await.map(|()| step)
+    }
+
+    /// The brokers that an earlier run has just started with their old files, but that still seem to serve in KRaft
+    /// mode. That lasts until the old session ends, if the broker was stopped without a controlled shutdown.
+    fn list_returning(&self) -> Vec<NodeId> {
+        let runs_with_old_file =
+            |id| matches!(self.machines.get(&id), Some(Ok(state)) if state.is_running && !state.is_switched());
+        let mut returning = self.members.list(MemberMode::InKraftMode);
+        returning.retain(|id| self.members.has_open_permit(*id) && runs_with_old_file(*id));
+        returning
     }
 
     fn runs_with_kraft_file(&self, id: NodeId) -> bool {
