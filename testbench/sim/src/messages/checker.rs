@@ -401,7 +401,10 @@ impl SimCluster {
             })
             .collect();
         observations.iter().for_each(|(place, seen)| self.judge.follow_partition(place, seen));
-        self.look_up_acknowledged();
+        // Two controllers may choose two leaders. The overruling must then name the partition, or keep its messages.
+        if !self.has_two_controllers {
+            self.look_up_acknowledged();
+        }
     }
 
     fn follow_brokers(&mut self) {
