@@ -40,6 +40,11 @@ fn name_brokers(ids: &BTreeSet<NodeId>) -> String {
 pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
     let mut lines = describe_broker_changes(machines);
     lines.extend(describe_controller_changes(file, machines));
+    if file.controllers.hosts.len() == 1 {
+        lines.push(
+            "  with one controller, the cluster's metadata is lost if its disk is: use three in production".to_owned(),
+        );
+    }
     lines.push(String::new());
     lines
 }

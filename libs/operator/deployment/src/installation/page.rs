@@ -1,6 +1,7 @@
 //! What the runbooks for machines and for pods share. Pure.
 
 use kafka_config::cluster_settings::{SettingOwner, roles};
+use kafka_config::kraft_mode::removed;
 use metadata_core::foreign_text::ShellArgument as _;
 
 use crate::setup::MigrationFile;
@@ -32,9 +33,13 @@ fn fill_page(page: &str, values: &[(&str, String)]) -> String {
 /// The settings that take effect only in the controllers' files, as a paragraph.
 fn list_controller_settings() -> String {
     let owners = [SettingOwner::Controller, SettingOwner::Hidden, SettingOwner::Plugin];
-    let names = Vec::from_iter(
-        roles().filter(|setting| owners.contains(&setting.role)).map(|setting| format!("`{}`", setting.name)),
-    );
+    let mut names = Vec::new();
+    for setting in roles() {
+        let is_removed = removed::advice(setting.name, "").is_some();
+        if owners.contains(&setting.role) && !is_removed {
+            names.push(format!("`{}`", setting.name));
+        }
+    }
     Vec::from_iter(names.chunks(4).map(|line| line.join(", "))).join(",\n")
 }
 

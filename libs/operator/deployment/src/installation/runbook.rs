@@ -158,6 +158,27 @@ mod tests {
     }
 
     #[test]
+    fn no_section_formats_the_only_controller() {
+        let stubs = "choose() { id=$1; }; as_root() { cat >/dev/null; }; put_files() { :; }; await_controllers() { :; }
+            format_and_start() { echo formatted; }; join_quorum() { :; }";
+        for (count, expected) in [(1, ""), (3, "formatted\n")] {
+            let mut file = crate::setup::example_file();
+            file.controllers.hosts.truncate(count);
+            let page = render_runbook(&file, &[], &[]);
+            let blocks = Vec::from_iter(page.split("```bash\n").skip(1).filter_map(|rest| rest.split("```").next()));
+            let replacements = blocks.iter().filter(|block| block.contains("format_and_start && join_quorum"));
+            let replacements = Vec::from_iter(replacements);
+            assert_eq!(replacements.len(), 2, "one for a disk, and one for a machine");
+
+            for block in replacements {
+                let script = format!("{}\n{stubs}\nchoose 3000\n{block}", blocks[0]);
+                let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+                assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{count} controllers: {block}");
+            }
+        }
+    }
+
+    #[test]
     fn a_znode_adds_no_command_on_the_operators_machine_or_on_a_server() {
         let mut file = crate::setup::example_file();
         file.cluster = "a $(echo b)'".to_owned();
