@@ -157,9 +157,11 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     if !run.quick {
         let first = site.require(&format!("migrate --yes --json --brokers {}", ids[2])).await?;
         // On a busy machine the producer may return to the restarted broker only after `migrate` has ended. The roll
-        // call must then list its topic as not seen.
-        let topics = [first.list_roll_call_names("served", "topic"), first.list_roll_call_names("not_seen", "topic")];
-        let is_listed = topics.concat().iter().any(|topic| topic == "orders");
+        // call must then list its topic, or that broker's partitions, as not seen.
+        let mut names = first.list_roll_call_names("served", "topic");
+        names.extend(first.list_roll_call_names("not_seen", "topic"));
+        names.extend(first.list_roll_call_names("not_seen", "partition"));
+        let is_listed = names.iter().any(|name| name.starts_with("orders"));
         run.check("the roll call of `migrate` names the producer's topic", is_listed, &first);
         let has_seen_producer = async || {
             site.attempt("status").await.is_ok_and(|status| !status.list_roll_call_names("served", "topic").is_empty())

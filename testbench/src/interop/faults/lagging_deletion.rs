@@ -551,7 +551,9 @@ pub(super) async fn run_with_busy_leader(run: &ScenarioRun) -> Result<(), Failur
         wait_until("both brokers know it", async || cluster.client.read_partition(1, &name, 0).await.is_ok()).await?;
         cluster.client.create_topic(1, &format!("large-{round}"), &vec![&[0][..]; BUSY_PARTITIONS]).await?;
         delete(&cluster, &[&name]).await?;
-        cluster.client.create_topic(1, &name, &[&[0]]).await?;
+        // The name is free only when the leader has worked through the large topic, which takes long on a busy machine.
+        wait_until("it is created again", async || cluster.client.create_topic(1, &name, &[&[0]]).await.is_ok())
+            .await?;
         cluster.client.write(1, &name, 0, 100).await?;
     }
     cluster.check_works().await
