@@ -203,7 +203,7 @@ fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
     lines.extend(describe_search("ZooKeeper", &remains.zookeeper, step, blind_spot));
     if let Some(search) = &remains.old_release {
         let step = "one broker at a time: stop it, move these files elsewhere, change those lines, run `systemctl daemon-reload`, \
-            and start it. Never delete a folder in log.dirs. Until then leave the link to that release alone";
+            and start it. Never delete a folder in log.dirs. If a link points to that release, leave it alone until then";
         let blind_spot =
             "your own scripts, paths in dynamic configs, and all machines but those of the brokers in zk2kraft.toml";
         lines.extend(describe_search("the old release", search, step, blind_spot));

@@ -137,8 +137,8 @@ impl fmt::Display for MissingEvidence {
                  can't reach or authenticate to the controller",
             ),
             Self::ProducerIds => f.write_str(
-                "has not asked this controller for producer ids (AllocateProducerIds) yet. If that lasts, new producers hang: \
-                 check its log for errors that it can't reach or authenticate to the controller",
+                "has not asked this controller for producer ids (AllocateProducerIds) yet, which is normal for a few seconds. \
+                 If it lasts, new producers hang: check its log for errors that it can't reach or authenticate to the controller",
             ),
             Self::LeftOut => f.write_str(
                 "was left out of the takeover, and has not shown that it works with this controller: to test it, \

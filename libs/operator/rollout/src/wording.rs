@@ -14,7 +14,7 @@ use crate::port::BrokerState;
 /// docs/guides/kafka-4.md.
 pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, an admin client may fail with NOT_CONTROLLER to create or delete topics, or to add \
                                  partitions. Expect this with any library but Kafka's Java client, which never failed in our tests. With kafkajs about half \
-                                 of such requests failed. It is worse at a listener for mTLS. Migration mode has no such failures, and takes a second restart: \
+                                 of such requests failed. It is worse at a listener for mTLS. To avoid this, use migration mode, which restarts each broker twice: \
                                  see docs/guides/kafka-4.md.";
 
 /// The way back when most of the controllers' logs are lost.

@@ -113,9 +113,10 @@ impl ClientInventory {
             gaps.entry(gap).or_default().push(id);
         }
         if facts.machines.is_empty() {
-            inventory
-                .unseen
-                .push("software, which only the brokers' machines show: run `zk2kraft init` first".to_owned());
+            inventory.unseen.push(
+                "the clients' software, because that is read on the brokers' machines: run `zk2kraft init` first"
+                    .to_owned(),
+            );
         }
 
         for (id, listed) in &facts.brokers.groups {

@@ -31,8 +31,8 @@ pub type FailureFields = serde_json::Map<String, serde_json::Value>;
 pub const CODES_FIELD: &str = "codes";
 
 /// The next step when ZooKeeper refuses the credentials.
-pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
-                                     brokers use a keytab, see docs/guides/kerberos.md";
+pub const CHECK_CREDENTIALS: &str = "use the brokers' credentials for ZooKeeper. `zk2kraft init` finds them; to write them yourself, see \
+                                     docs/reference/cli.md#the-configuration-file, or docs/guides/kerberos.md for a keytab";
 
 /// The failure of a command.
 ///

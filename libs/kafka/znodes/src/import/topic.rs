@@ -120,7 +120,8 @@ impl ZnodeImporter {
         let fallback_id = if topic.topic_id.is_none() { id_on_brokers.or_else(derive_id) } else { None };
         if let Some(topic_id) = fallback_id {
             let origin = if id_on_brokers.is_some() { ", the one in its directories on the brokers" } else { "" };
-            self.findings.warn(topic_path, format!("the topic has no id and gets {topic_id}{origin}"));
+            self.findings
+                .warn(topic_path, format!("the topic has no id, so it is copied with the id {topic_id}{origin}"));
         }
         let topic_id = topic.topic_id.or(fallback_id).ok_or_else(|| id_fault("the topic has no id".to_owned()))?;
         if topic_id.0.is_zero() {

@@ -197,7 +197,7 @@ const REMAINING_STEPS: [&str; 5] = [
     "Check that your monitoring reads Kafka's controllers. No broker reports the active controller or the offline partitions any longer.",
     "Remove ZooKeeper, the old release and the brokers' old files once `zk2kraft check` says that they can go.",
     "Look for folders that end in `-stray` in each broker's `log.dirs`. They are replicas that the metadata did not have, and nothing deletes them.",
-    "Delete the folder `secrets` last.",
+    "Keep the folder `secrets` where you keep secrets, because it has the cluster's passwords and keys.",
 ];
 
 /// How the cluster differs for its operators from now on.

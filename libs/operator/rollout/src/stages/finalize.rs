@@ -15,8 +15,7 @@ use crate::waits::{POLL_INTERVAL, WaitTracker};
 use crate::wording::describe_finalization;
 use crate::{ClusterSurvey, Rollout};
 
-const HAND_OVER_FOLLOWS: &str =
-    "Without `--until finalize`, the hand-over follows and metadata.version is raised, with no further question.";
+const HAND_OVER_FOLLOWS: &str = "Kafka's controllers then take over, and metadata.version is raised, without another question. To stop before that, use `--until finalize`.";
 const UNASKED_BROKER_NOT_COMPARED: &str =
     "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
 

@@ -18,7 +18,7 @@ use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 const IN_CHARGE: &str = "the controllers are in charge, and every change goes to ZooKeeper as well";
 const RESTARTS_FOLLOW: &str =
-    "Without `--until takeover`, the first broker is restarted next, with no further question.";
+    "The first broker is then restarted without another question. To stop before that, use `--until takeover`.";
 const NO_BACKUP: &str = "WARNING: ZooKeeper's metadata is not saved first, because that takes minutes in a cluster of this size: `zk2kraft tool backup` does it";
 
 pub(super) struct TakeoverStage;

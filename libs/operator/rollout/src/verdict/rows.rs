@@ -276,7 +276,7 @@ impl ClientEvidence {
         use RowSubject::{Group, Other, Partition, Topic};
         let make_remark = |text: String| RollCallRow::new(NotSeen, Other, NameSample::default(), text);
         let Some(ClientVerdict { coverage, unseen, remarks, .. }) = &self.verdict else {
-            return vec![make_remark("topics and groups, which are only watched until the finalization".to_owned())];
+            return vec![make_remark("topics and groups, which are no longer watched after finalize".to_owned())];
         };
 
         let lists: [(ClientAnswer, RowSubject, &NameSample, &str); 9] = [
@@ -374,7 +374,7 @@ impl ClientEvidence {
             self.brokers.values().map(|broker| broker.total.counted_for).filter(|period| !period.is_zero()),
         );
         let mut counts = format!(
-            "errors were counted at {} of {} in KRaft mode",
+            "errors were looked for at {} of {} in KRaft mode",
             periods.len(),
             counted(self.brokers.len(), "broker")
         );

@@ -55,11 +55,7 @@ impl ClientEvidence {
             ));
         } else {
             rows.push(make_row(NotSeen, &missing - &logged_in, "connected to the old release, and not to the new one"));
-            rows.push(make_row(
-                NotSeen,
-                unnamed,
-                "only a refusal would show what became of it. Brokers send no name either",
-            ));
+            rows.push(make_row(NotSeen, unnamed, "it can't be tracked unless it is refused, and may be the brokers"));
         }
         rows
     }
@@ -127,7 +123,12 @@ impl ClientEvidence {
     }
 
     fn name_software(&self, software: &ClientSoftware) -> String {
-        let may_be_brokers = self.baseline.releases.iter().any(|release| software.is_java_of(release));
-        if may_be_brokers { format!("{software} (perhaps the old brokers)") } else { software.to_string() }
+        if self.baseline.releases.iter().any(|release| software.is_java_of(release)) {
+            format!("{software} (perhaps the old brokers)")
+        } else if self.list_counters().any(|counters| software.is_java_of(&counters.release)) {
+            format!("{software} (perhaps the new brokers)")
+        } else {
+            software.to_string()
+        }
     }
 }

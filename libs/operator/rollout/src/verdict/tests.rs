@@ -359,6 +359,23 @@ fn software_is_served_only_if_it_got_past_the_login() {
 }
 
 #[test]
+fn the_new_brokers_own_connections_do_not_pass_for_clients() {
+    let mut after = quiet();
+    after.counters().release = "4.4.0".to_owned();
+    for version in ["4.3.0", "4.4.0"] {
+        let software =
+            ClientSoftware { listener: "IN".into(), name: "apache-kafka-java".into(), version: version.into() };
+        after.counters().connections.push((software, 1));
+    }
+    let evidence = gather(make_baseline(1, &quiet()), &[after]);
+    let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &Default::default());
+    assert_eq!(
+        list_names(&roll_call, ClientAnswer::Served, RowSubject::Software),
+        ["apache-kafka-java 4.3.0 at IN", "apache-kafka-java 4.4.0 at IN (perhaps the new brokers)"]
+    );
+}
+
+#[test]
 fn software_that_is_known_to_fail_is_not_called_served() {
     let health_check = || quiet().failed_logins("SCRAM", "10.0.0.1", 9);
     for (version, reading) in [("1.6.1", quiet()), ("2.3.0", health_check())] {

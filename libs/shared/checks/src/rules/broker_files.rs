@@ -97,7 +97,7 @@ pub(super) fn changed_sessions(ClusterFacts { brokers, controllers, .. }: &Clust
         }
         if controllers.target == TargetRelease::Kafka4 {
             effects.push(format!(
-                "each restart will take at least {new_seconds} s, because Kafka 4 waits until the old session ends"
+                "once it runs Kafka 4, each restart will take at least {new_seconds} s, because it must wait until its old session ends"
             ));
         }
         if !effects.is_empty() {

@@ -60,8 +60,8 @@ pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
 
 fn warn_of_monitoring(broker: NodeId, advice: &MonitoringAdvice) -> Finding {
     let cause = format!(
-        "monitoring that was found: {}. From the takeover on only the controllers report kafka.controller, so an alert on the brokers \
-         alone pages for no active controller, and misses offline partitions",
+        "monitoring that was found: {}. After the takeover only the controllers report kafka.controller. If you watch only the \
+         brokers, your alert for a missing controller will fire falsely, and the one for offline partitions will never fire",
         PrintableText(&advice.found)
     );
     let steps = Vec::from_iter(advice.steps.iter().map(|step| PrintableText(step).to_string()));

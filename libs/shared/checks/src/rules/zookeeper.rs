@@ -45,7 +45,7 @@ pub(super) fn odd_registrations(facts: &ClusterFacts) -> Vec<Finding> {
             && !versions.contains(facts.controllers.metadata_version)
         {
             let cause = format!("inter.broker.protocol.version is {versions}, according to {}", path::BROKER_IDS);
-            let remedy = "set it to 2.8 or later on every broker, with one rolling restart";
+            let remedy = "set it to 2.8 or later on every broker, with one rolling restart. That can't be undone";
             found.push(Finding::new(Code::BrokerProtocol, *id, cause, remedy));
         }
     }

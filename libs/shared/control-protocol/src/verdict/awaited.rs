@@ -43,7 +43,7 @@ impl fmt::Display for AwaitedEvidence {
             Self::Baseline => f.write_str(
                 "the controller is noting what clients do before the next restart, which rarely takes more than a minute",
             ),
-            Self::FirstQuery => f.write_str("the brokers have not been asked since the restart"),
+            Self::FirstQuery => f.write_str("the controller has not yet read the offsets of topics and groups since the restart"),
             Self::BrokerAnswer(id) => write!(f, "broker {id} has not answered since its restart"),
             Self::Usage { topics, groups } => {
                 let mut names: Vec<_> = topics.names.iter().map(|name| format!("topic {name}")).collect();
@@ -77,7 +77,7 @@ mod tests {
                 Baseline,
                 "the controller is noting what clients do before the next restart, which rarely takes more than a minute",
             ),
-            (FirstQuery, "the brokers have not been asked since the restart"),
+            (FirstQuery, "the controller has not yet read the offsets of topics and groups since the restart"),
             (BrokerAnswer(NodeId(1)), "broker 1 has not answered since its restart"),
             (
                 Usage { topics: names(), groups: names() },

@@ -134,7 +134,7 @@ fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Sett
         "{PROTOCOL_VERSION} is {version}, and below 2.8 replicas have no topic ids, so a broker in KRaft mode would set them aside"
     );
     let remedy = format!(
-        "it takes two restarts of each broker: first set {PROTOCOL_VERSION} to 2.8 or later, with one rolling restart"
+        "it takes two restarts of each broker: first set {PROTOCOL_VERSION} to 2.8 or later, with one rolling restart. That can't be undone"
     );
     Some((cause, remedy))
 }
