@@ -98,6 +98,11 @@ impl MigrationStage for TakeoverStage {
                 if let Some(warning) = describe_kept_topics(report.marked_for_deletion.iter()) {
                     rollout.console.print(&format!("WARNING: {warning}"));
                 }
+                // The operator would be told to start the controllers and to run the same command again, which would
+                // repeat the trial. The next `migrate` has them started.
+                if rollout.route.has_restarts_by_operator {
+                    return Ok(ControlFlow::Break(()));
+                }
             }
             Err(_) => {}
         }
