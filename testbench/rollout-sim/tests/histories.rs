@@ -5,13 +5,18 @@
 use rollout_sim::{list_sweep_seeds, run_history};
 
 /// Seeds that have broken a rule before.
-const KEPT_SEEDS: [u64; 6] = [
+const KEPT_SEEDS: [u64; 11] = [
     31,            // A broker dies for good during a restart by the operator.
     2_293_736_082, // The old file of a broker is edited after its death, and then the broker is retired.
     5_001_760,     // A rollback is called off while a controller has lost its log.
     5_002_407,     // A rollback removes the only controller of a new log.
     3_437_623_932, // One controller has missed a rollback, and another dies during the next attempt.
     2_834_457_541, // `rollback` runs again while the session of a broker that was killed for its restart still lasts.
+    1_785_822_926, // `rollback` begins in that time, after the operator has restarted the broker into KRaft mode.
+    3_500_001_691, // A broker loses its drop-in and its power, while the roll waits for it.
+    3_500_001_716, // A controller misses the end of a trial.
+    550_002_866,   // A broker dies during its restart, and is retired while its permit is open.
+    1_550_001_376, // After a power cut, a broker that already runs in ZooKeeper mode is killed for its restart.
 ];
 
 #[test]
@@ -19,6 +24,13 @@ fn the_first_histories_of_both_kinds_break_no_rule() {
     for seed in (0..30).chain(KEPT_SEEDS).chain(list_sweep_seeds().unwrap().into_iter().take(15)) {
         assert_eq!(run_history(seed).unwrap().violation, None, "cargo xtask sim --rollout --seed {seed}");
     }
+}
+
+#[test]
+fn with_restarts_by_the_operator_a_trial_is_not_repeated() {
+    let history = run_history(3_500_001_716).unwrap();
+    let trials = history.events.iter().filter(|event| event.contains("worked with the new controllers"));
+    assert_eq!(trials.count(), 1);
 }
 
 #[test]

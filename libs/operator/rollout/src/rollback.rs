@@ -1,6 +1,8 @@
 //! Walks the stages backwards.
 
-use control_protocol::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
+use std::collections::BTreeSet;
+
+use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport, refuse_concurrent_restart};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
@@ -164,7 +166,11 @@ impl Rollout<'_> {
             // Give back a permit from this operator's earlier `migrate`. It would only end once its broker registers,
             // and a broker that does not register may be the very reason for the rollback.
             let forward_holder = self.name_permit_holder(RollDirection::Forward);
-            if self.route.has_restarts_by_operator && permitted.values().any(|holder| *holder == forward_holder) {
+            let forward = report.select(|broker| broker.permit_holder.as_ref() == Some(&forward_holder));
+            if self.route.has_restarts_by_operator
+                && !forward.is_empty()
+                && !self.may_hide_stop(&forward, &report).await
+            {
                 self.leader
                     .call("the return of the permit", QUERY, |port| port.return_permits(&forward_holder))
                     .await?;
@@ -174,6 +180,21 @@ impl Rollout<'_> {
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Whether one of these brokers may have been stopped, although it still seems to serve in ZooKeeper mode. That
+    /// lasts until its session ends, if it was stopped without a controlled shutdown.
+    async fn may_hide_stop(&self, ids: &BTreeSet<NodeId>, report: &RollReport) -> bool {
+        for id in ids {
+            if report.place_of(*id) != RollPlace::OnZooKeeper {
+                continue;
+            }
+            let is_untouched = self.read_broker(*id).await.is_ok_and(|state| state.is_running && !state.is_switched());
+            if !is_untouched {
+                return true;
+            }
+        }
+        false
     }
 
     /// Removes our copies of each broker's file, once that broker is back on ZooKeeper. Returns whether there were any.

@@ -17,6 +17,8 @@ use crate::world::SimWorld;
 
 /// Advice that has not led to an end after this many commands is a circle.
 const COMMANDS_MAX: usize = 25;
+/// How long the operator waits before the next attempt, if a failure advises waiting for a permit to expire.
+const WAITING_TIME: Duration = Duration::from_secs(120);
 /// How often a command is repeated after its steps for the operator.
 const ROUNDS_MAX: usize = 60;
 const WITHIN: Duration = Duration::from_secs(150);
@@ -61,6 +63,9 @@ impl SimOperator<'_> {
         for _ in 0..COMMANDS_MAX {
             let result = self.type_command(command).await;
             _ = self.type_command(TypedCommand::Status).await;
+            if result.as_ref().is_err_and(|failure| format!("{failure:#}").contains("its permit expires within")) {
+                sleep(WAITING_TIME).await;
+            }
             command = match result {
                 Ok(true) if command == goal => return,
                 Ok(true) if (command, goal) == (TypedCommand::RollbackDespiteBrokers, TypedCommand::Rollback) => return,

@@ -22,6 +22,11 @@ use crate::world::{LogPhase, ProcessMode, SimWorld};
 fn check_takeover(world: &mut SimWorld) -> Result<TakeoverReport, Failure> {
     world.reach_leader()?;
     world.quorum.ledger.direction().require(RollDirection::Forward)?;
+    // As in the decision table, a controller that is out of reach counts as not ready.
+    if world.quorum.phase == LogPhase::Waiting {
+        let do_all_follow = world.quorum.voters.iter().all(|id| world.quorum.is_following(*id));
+        require(do_all_follow, "not every controller is ready")?;
+    }
     require_all_brokers(world)?;
     Ok(TakeoverReport { brokers: world.brokers.keys().copied().collect(), ..TakeoverReport::default() })
 }

@@ -163,7 +163,8 @@ impl BrokerNeed {
             return Self::Restart;
         }
         if is_serving {
-            return if state.is_running { Self::Done } else { Self::Wait };
+            let is_back = state.is_running && !members.has_open_permit(id);
+            return if is_back { Self::Done } else { Self::Wait };
         }
         if !state.is_running {
             return Self::Start;

@@ -512,6 +512,12 @@ impl<'a> RollWatch<'a> {
             }
         }
         for id in self.list_absent() {
+            if !is_backwards
+                && let Some(Ok(state)) = self.machines.get(&id)
+                && let Some(fault) = &state.service_fault
+            {
+                failure = failure.next(format!("{fault:#}"));
+            }
             failure = failure.next(advise_on_absent_broker(id));
         }
         failure = failure.with_codes(&self.waiting_codes).next("run the same command again to go on");
