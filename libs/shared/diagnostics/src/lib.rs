@@ -31,8 +31,8 @@ pub type FailureFields = serde_json::Map<String, serde_json::Value>;
 pub const CODES_FIELD: &str = "codes";
 
 /// The next step when ZooKeeper refuses the credentials.
-pub const CHECK_CREDENTIALS: &str = "use the brokers' credentials for ZooKeeper. `zk2kraft init` finds them; to write them yourself, see \
-                                     docs/reference/cli.md#the-configuration-file, or docs/guides/kerberos.md for a keytab";
+pub const CHECK_CREDENTIALS: &str = "use the brokers' credentials for ZooKeeper: docs/reference/cli.md#the-configuration-file says how \
+                                     to supply them, and docs/guides/kerberos.md how to supply a keytab";
 
 /// The failure of a command.
 ///

@@ -168,7 +168,7 @@ async fn a_topic_keeps_its_messages_whatever_became_of_its_id() {
     for more in [&["--dry-run"][..], &["--dry-run", "--make-topic-ids"]] {
         set("");
         let done = stage.export(more).await.unwrap().into_fields().unwrap();
-        assert!(done["warnings"].to_string().contains(&format!("gets {TOPIC_ID}")), "{:?}", done["warnings"]);
+        assert!(done["warnings"].to_string().contains(&format!("with the id {TOPIC_ID}")), "{:?}", done["warnings"]);
     }
     set(r#""topic_id":"AQIDBAUGBwieN3m5f0p8FQ","#);
     let refused = stage.export(&["--dry-run"]).await.unwrap_err();
