@@ -189,7 +189,7 @@ impl Rollout<'_> {
             if report.place_of(*id) != RollPlace::OnZooKeeper {
                 continue;
             }
-            let is_untouched = self.read_broker(*id).await.is_ok_and(|state| state.is_running && !state.is_switched());
+            let is_untouched = self.read_broker(*id).await.is_ok_and(|state| state.runs_with_old_file());
             if !is_untouched {
                 return true;
             }

@@ -67,6 +67,11 @@ impl BrokerState {
         self.kraft_file.is_some() || self.unused_file.is_some() || self.file.is_for_kraft_mode()
     }
 
+    /// Whether it has a process, and its machine is set up for ZooKeeper mode.
+    pub(crate) fn runs_with_old_file(&self) -> bool {
+        self.is_running && !self.is_switched()
+    }
+
     /// Whether a rollback has anything to undo or to remove there.
     pub fn has_traces(&self) -> bool {
         let has_copies = self.zookeeper_file.is_some() || self.has_original_file;

@@ -367,8 +367,7 @@ impl<'a> RollWatch<'a> {
     /// The brokers that an earlier run has just started with their old files, but that still seem to serve in KRaft
     /// mode. That lasts until the old session ends, if the broker was stopped without a controlled shutdown.
     fn list_returning(&self) -> Vec<NodeId> {
-        let runs_with_old_file =
-            |id| matches!(self.machines.get(&id), Some(Ok(state)) if state.is_running && !state.is_switched());
+        let runs_with_old_file = |id| matches!(self.machines.get(&id), Some(Ok(state)) if state.runs_with_old_file());
         let mut returning = self.members.list(MemberMode::InKraftMode);
         returning.retain(|id| self.members.has_open_permit(*id) && runs_with_old_file(*id));
         returning

@@ -184,8 +184,7 @@ async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> 
     let holder = rollout.name_permit_holder(RollDirection::Forward);
     let permitted = report.select(|broker| broker.permit_holder.as_ref() == Some(&holder));
     let is_untouched = |id: &NodeId| {
-        let runs_as_before =
-            matches!(survey.brokers.get(id), Some(Ok(state)) if state.is_running && !state.is_switched());
+        let runs_as_before = matches!(survey.brokers.get(id), Some(Ok(state)) if state.runs_with_old_file());
         runs_as_before && report.place_of(*id) == RollPlace::OnZooKeeper
     };
     if !permitted.iter().any(is_untouched) {
