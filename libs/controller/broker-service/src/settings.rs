@@ -191,7 +191,7 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
         |user: &KafkaPrincipal| authorizer.is_some_and(|authorizer| authorizer.super_users.contains(user));
     brokers.extend(listener_users.filter(is_super_user));
     Ok(NamedUsers {
-        has_custom_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
+        has_custom_authorizer: BrokerSettings::of(properties.iter()).custom_authorizer().is_some(),
         admins: read_principals(properties, keys::ADMIN_USERS)?,
         brokers,
     })
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn with_a_foreign_authorizer_the_super_users_are_not_named_users() {
+    fn with_a_custom_authorizer_the_super_users_are_not_named_users() {
         let text = "authorizer.class.name=com.example.Mine\nsuper.users=User:root;User:own\nzk2kraft.admin.users=User:a\n\
                     zk2kraft.broker.users=User:b\nlistener.security.protocol.map=CONTROLLER:SASL_SSL\nsasl.enabled.mechanisms=PLAIN\n\
                     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \

@@ -279,7 +279,7 @@ fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters)
     Ok(RelayListener {
         endpoint: ListenerEndpoint { host: host.to_owned(), port, security_protocol },
         bound_address: quorum.bound_addresses.get(name).cloned(),
-        has_custom_principal_builder: BrokerSettings::of(quorum.properties.iter()).foreign_builder_at(name).is_some(),
+        has_custom_principal_builder: BrokerSettings::of(quorum.properties.iter()).custom_builder_at(name).is_some(),
         security: secure_listener(quorum, name, host, kerberos.as_ref())?,
         uses_mtls,
     })

@@ -157,14 +157,14 @@ impl BrokerSettings {
     }
 
     /// The class of its authorizer, if that is not one of Kafka's.
-    pub fn foreign_authorizer(&self) -> Option<&str> {
+    pub fn custom_authorizer(&self) -> Option<&str> {
         self.get(AUTHORIZER).filter(|class| !KNOWN_AUTHORIZERS.contains(class))
     }
 
     /// The custom principal builder of this listener, if it has one and principals matter there. With an authorizer
     /// they matter even without a login, because a builder can derive a principal from something else, such as the
     /// address.
-    pub fn foreign_builder_at(&self, listener: &str) -> Option<&str> {
+    pub fn custom_builder_at(&self, listener: &str) -> Option<&str> {
         let principals_matter = self.get(AUTHORIZER).is_some() || self.has_login_at(listener);
         if !principals_matter {
             return None;

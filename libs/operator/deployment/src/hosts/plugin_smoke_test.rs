@@ -27,7 +27,7 @@ impl<'a> PluginSmokeTest<'a> {
     pub(super) fn of(file: &'a Properties) -> Option<Self> {
         let settings = BrokerSettings::of(file.iter());
         let listener = file.get(keys::LISTENER_NAMES)?;
-        if settings.foreign_authorizer().is_none() && settings.foreign_builder_at(listener).is_none() {
+        if settings.custom_authorizer().is_none() && settings.custom_builder_at(listener).is_none() {
             return None;
         }
         Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
@@ -36,7 +36,7 @@ impl<'a> PluginSmokeTest<'a> {
     /// The file for a second smoke test, without `super.users`, because an authorizer may let a super user pass without
     /// running most of its code. `None` if there is no custom authorizer, or no super user.
     pub(super) fn without_super_users(&self) -> Option<Properties> {
-        let has_custom_authorizer = BrokerSettings::of(self.file.iter()).foreign_authorizer().is_some();
+        let has_custom_authorizer = BrokerSettings::of(self.file.iter()).custom_authorizer().is_some();
         if !has_custom_authorizer || self.file.get(SUPER_USERS).is_none() {
             return None;
         }
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_foreign_classes_are_tried_and_a_login_that_can_not_be_is_reported() {
+    fn only_custom_classes_are_tried_and_a_login_that_can_not_be_is_reported() {
         let mtls = "listener.security.protocol.map=C:SSL\nssl.client.auth=required\n";
         for (lines, expected) in [
             ("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", None),

@@ -404,10 +404,10 @@ impl<'a> ControllerDraft<'a> {
         let with_builder: Vec<_> = self
             .listeners
             .keys()
-            .filter(|name| self.broker_settings.foreign_builder_at(name).is_some())
+            .filter(|name| self.broker_settings.custom_builder_at(name).is_some())
             .cloned()
             .collect();
-        if self.broker_settings.foreign_authorizer().is_none() && with_builder.is_empty() {
+        if self.broker_settings.custom_authorizer().is_none() && with_builder.is_empty() {
             return;
         }
 

@@ -38,12 +38,12 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
         let mut report = |class: &str, cause: &str| {
             found.push(Finding::new(Code::NamedUsersOnly, class_subject(class), cause, &remedy).accepted_for([class]));
         };
-        if let Some(class) = settings.foreign_authorizer() {
+        if let Some(class) = settings.custom_authorizer() {
             report(class, authorizer_cause);
         }
         if controllers.procedure == MigrationProcedure::OneRestart {
             let relays = settings.listeners_for_controller().chain(controllers.relays.keys().cloned());
-            for class in relays.filter_map(|name| settings.foreign_builder_at(&name)) {
+            for class in relays.filter_map(|name| settings.custom_builder_at(&name)) {
                 report(class, builder_cause);
             }
         }
@@ -58,7 +58,7 @@ pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
         return Vec::new();
     }
     let finding = |settings: BrokerSettings| {
-        let builder = settings.listeners_for_controller().find_map(|name| settings.foreign_builder_at(&name));
+        let builder = settings.listeners_for_controller().find_map(|name| settings.custom_builder_at(&name));
         let kind = if builder.is_some() { "Login" } else { "User" };
         let remedy = format!(
             "list the principals that the brokers use with each other in {}, as {kind}:NAME;{kind}:OTHER. If they don't log in, that is \
@@ -68,7 +68,7 @@ pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
         let cause = "the controllers can't run this class to find out which users are brokers, so they would refuse the brokers' requests";
         Some(Finding::new(
             Code::BrokerUsersMissing,
-            class_subject(settings.foreign_authorizer().or(builder)?),
+            class_subject(settings.custom_authorizer().or(builder)?),
             cause,
             remedy,
         ))
@@ -87,7 +87,7 @@ mod tests {
     use crate::{CheckOccasion, check};
 
     #[test]
-    fn a_foreign_class_needs_the_operators_word_and_the_brokers_users() {
+    fn a_custom_class_needs_the_operators_word_and_the_brokers_users() {
         use MigrationProcedure::{MigrationMode, OneRestart};
         let kafkas = (AUTHORIZER, STANDARD_AUTHORIZER);
         let for_clients = ("listener.name.out.principal.builder.class", "a.B");

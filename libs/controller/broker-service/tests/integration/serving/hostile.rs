@@ -15,7 +15,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::brokers::{fetch, joined, registration};
 use super::client::Client;
-use super::logins::{guarded, guarded_by_foreign_authorizer, logged_in};
+use super::logins::{guarded, guarded_by_custom_authorizer, logged_in};
 use super::test_controller::TestController;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,7 +135,7 @@ pub(crate) fn golden_frames(api: &ServedApi) -> Vec<Vec<u8>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_of_a_user_without_rights_reaches_the_log() {
     assert_mallory_changes_nothing(guarded().await).await;
-    assert_mallory_changes_nothing(guarded_by_foreign_authorizer().await).await;
+    assert_mallory_changes_nothing(guarded_by_custom_authorizer().await).await;
 }
 
 async fn assert_mallory_changes_nothing(served: TestController) {

@@ -26,7 +26,7 @@ pub(crate) async fn guarded() -> TestController {
 }
 
 /// The same with an authorizer of the brokers' own, beside settings with which Kafka's would allow `mallory` everything.
-pub(crate) async fn guarded_by_foreign_authorizer() -> TestController {
+pub(crate) async fn guarded_by_custom_authorizer() -> TestController {
     let [admins, super_users] = ["broker", "mallory"].map(|name| [KafkaPrincipal::user(name)].into());
     let named_users = NamedUsers { has_custom_authorizer: true, admins, ..NamedUsers::default() };
     TestController::start_guarded(

@@ -49,12 +49,12 @@ impl RequestHandler for Controller {
 struct One {
     port: u16,
     authorizes_by_host: bool,
-    has_foreign_class: bool,
+    has_custom_class: bool,
 }
 
 impl One {
     fn at(port: u16) -> Self {
-        Self { port, authorizes_by_host: false, has_foreign_class: false }
+        Self { port, authorizes_by_host: false, has_custom_class: false }
     }
 }
 
@@ -84,7 +84,7 @@ impl RelayTargets for One {
     }
 
     fn needs_broker_plugin(&self, request: &Request, _: &KafkaPrincipal) -> bool {
-        self.has_foreign_class && matches!(request, Request::IncrementalAlterConfigs(_))
+        self.has_custom_class && matches!(request, Request::IncrementalAlterConfigs(_))
     }
 
     async fn list_brokers(&self) -> Option<kafka_protocol::messages::MetadataResponse> {
@@ -394,7 +394,7 @@ async fn a_broker_checks_a_change_of_the_brokers_configs_unless_it_would_need_th
 
 #[tokio::test]
 async fn a_request_that_needs_the_brokers_classes_ends_the_connection() {
-    let one = One { authorizes_by_host: true, has_foreign_class: true, ..One::at(broker(|_| None).await) };
+    let one = One { authorizes_by_host: true, has_custom_class: true, ..One::at(broker(|_| None).await) };
     let (mut client, controller, relaying) = Client::of(one, false);
     client.ask(&CreateTopicsRequest::default(), 5).await.expect("only a controller can answer that");
     assert_eq!(client.ask(&kafka_protocol::messages::IncrementalAlterConfigsRequest::default(), 1).await, None);

@@ -278,7 +278,7 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
 /// name as its principal, which may be a different user with different rights.
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers.relays.keys().find_map(|listener| {
-        let class = broker.foreign_builder_at(listener)?;
+        let class = broker.custom_builder_at(listener)?;
         if controllers.file.get_for_listener(listener, PRINCIPAL_BUILDER) == Some(class) {
             return None;
         }
@@ -292,8 +292,8 @@ fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
 }
 
 fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let class = broker.foreign_authorizer()?;
-    if controllers.file.foreign_authorizer() == Some(class) {
+    let class = broker.custom_authorizer()?;
+    if controllers.file.custom_authorizer() == Some(class) {
         return None;
     }
     let cause = format!("{AUTHORIZER} is {class}, and the controllers would let clients do what it may refuse");
