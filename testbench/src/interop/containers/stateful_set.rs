@@ -213,7 +213,11 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
         renew_certificate(lab).await?;
     }
     run.step("ZooKeeper goes, and all pods of brokers and controllers are deleted at once");
-    lab.require(&format!("{KUBECTL} delete pod zookeeper kafka-{{0,1,2}} kafka-controller-{{0,1,2}}")).await?;
+    // If kubectl waits for several pods, it can mistake a replacement for the old pod, and never end (kubernetes/kubernetes#135562).
+    let pods = "zookeeper kafka-{0,1,2} kafka-controller-{0,1,2}";
+    lab.require(&format!("{KUBECTL} delete pod --wait=false {pods}")).await?;
+    let list_terminating = format!("{KUBECTL} get pods --output 'jsonpath={{..metadata.deletionTimestamp}}'");
+    lab.wait_for(&format!("terminating=$({list_terminating}) && test -z \"$terminating\"")).await?;
     lab.wait_for("zk2kraft check").await?;
     if kind == ChartKind::Secured {
         check_certificate_is_served(lab).await?;
