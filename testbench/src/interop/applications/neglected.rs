@@ -20,6 +20,10 @@ const CHECK: &str = "check --rehearse=false";
 const GONE: usize = 3;
 const DAY: Duration = Duration::from_secs(86_400);
 
+/// The warnings that a healthy cluster of the test bench gets too, for example because its logs are in a temporary folder.
+const OF_HEALTHY_CLUSTER: [&str; 4] =
+    ["LOG_DIRECTORY_VOLATILE", "MONITORING_CHANGES", "NOT_CHECKED", "SESSION_CHANGES"];
+
 async fn delete_topic(cluster: &TestCluster<'_>, name: &str) -> Result<(), Failure> {
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(name)]);
     cluster.client.forget_topic(name);
@@ -89,8 +93,9 @@ fn list_causes(check: &CommandOutput) -> BTreeSet<[String; 3]> {
     findings.map(|it| ["code", "cause", "remedy"].map(|key| it[key].as_str().unwrap_or_default().to_owned())).collect()
 }
 
-fn list_codes(check: &CommandOutput) -> Vec<String> {
-    list_causes(check).into_iter().map(|[code, ..]| code).filter(|it| it != "NOT_CHECKED").collect()
+fn list_codes_of_neglect(check: &CommandOutput) -> Vec<String> {
+    let codes = list_causes(check).into_iter().map(|[code, ..]| code);
+    codes.filter(|code| !OF_HEALTHY_CLUSTER.contains(&code.as_str())).collect()
 }
 
 /// Runs each command of each remedy. `BROKER_ABSENT` comes first, as on the screen.
@@ -142,7 +147,7 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     cluster.init().await?;
 
     let first = cluster.attempt(CHECK).await?;
-    let codes = list_codes(&first);
+    let codes = list_codes_of_neglect(&first);
     let expected =
         ["BROKER_ABSENT", "CONFIG_RENAMED", "NOT_COPIED", "THROTTLE_LEFT", "TOO_FEW_REPLICAS", "TOO_FEW_REPLICAS"];
     run.check("each cause has one finding", first.was_refused() && codes == expected, format_args!("{codes:?}"));
@@ -156,7 +161,7 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     cluster.wait_until_in_sync().await?;
 
     let second = cluster.attempt(CHECK).await?;
-    let is_clean = list_codes(&second).iter().all(|it| it == "CONFIG_RENAMED" && release.needs_agent());
+    let is_clean = list_codes_of_neglect(&second).iter().all(|it| it == "CONFIG_RENAMED" && release.needs_agent());
     if !run.check("the second `check` passes", second.succeeded() && is_clean, &second) {
         return Ok(());
     }
