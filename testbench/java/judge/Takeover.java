@@ -28,7 +28,7 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class Takeover {
     private static final int NODE_ID = 3000;
-    private static final String TAKE_OVER = "{\"v\":1,\"ask\":\"go\",\"order\":{\"within-seconds\":60,\"without\":[]}}";
+    private static final String TAKE_OVER = "{\"v\":1,\"ask\":\"take-over\",\"order\":{\"within-seconds\":60,\"without\":[]}}";
 
     /** The brokers that the current test has started. */
     private static final List<KafkaServer> BROKERS = new ArrayList<>();
