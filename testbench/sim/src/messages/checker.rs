@@ -15,6 +15,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use kafka_protocol::messages::AlterPartitionRequest;
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
 use metadata_core::log::{LeaderAndEpoch, MetadataLog as _};
 use metadata_core::record::ZkMigrationState;
 use tokio::time::Instant;
@@ -328,12 +330,19 @@ impl SimCluster {
         }
     }
 
+    /// Whether the log has unfenced the broker's present process in KRaft mode. The broker learns that a moment later.
+    fn is_unfenced(&self, id: i32, image: &MetadataImage) -> bool {
+        let Some(run) = self.brokers.get(&id).and_then(|broker| broker.run.as_ref()) else { return false };
+        let Some(registration) = image.cluster().broker(NodeId(id)) else { return false };
+        run.mode == SimBrokerMode::KRaft && registration.epoch.0 == run.epoch && !registration.fenced
+    }
+
     /// Judges a permit to restart a broker, by what the controller can know.
-    pub(super) fn check_permit(&mut self, id: i32) {
+    pub(super) fn check_permit(&mut self, id: i32, image: &MetadataImage) {
         let runs = self.brokers.get(&id).map_or(0, |broker| broker.runs);
         if let Some((other, _)) = self.judge.permitted.replace((id, runs)).filter(|(other, _)| *other != id) {
             let is_running = self.brokers.get(&id).is_some_and(|broker| broker.run.is_some());
-            if is_running {
+            if is_running && !self.is_unfenced(other, image) {
                 self.judge
                     .report(MessageRule::BelowMinimum, format!("broker {id} may restart, and {other} is not back yet"));
             }

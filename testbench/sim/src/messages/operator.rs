@@ -8,6 +8,7 @@ use control_protocol::roll::{MessageState, RollQuestion};
 use controller::{Controller, RollbackOrder, TakeoverRequest};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
+use metadata_core::log::MetadataLog as _;
 use stand_ins::seed::SeededRandom;
 use store_kraft::QuorumSeal;
 use tokio::time::sleep;
@@ -140,14 +141,14 @@ impl SimOperator {
         while !self.is_rolled_back() {
             let down = self.cluster.lock().brokers.values().filter(|it| it.run.is_none()).map(|it| it.id).collect();
             let without = if self.random.draw_chance(60) { down } else { BTreeSet::new() };
-            self.cluster.lock().note(format_args!("go, without {without:?}"));
+            self.cluster.lock().note(format_args!("takeover, without {without:?}"));
             let order = TakeoverRequest {
                 within_seconds: 30,
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
                 without: without.into_iter().map(NodeId).collect(),
             };
             if self.ask("takeover", async |it| it.take_over(order).await).await.is_some() {
-                self.cluster.lock().note("go has succeeded");
+                self.cluster.lock().note("the takeover has succeeded");
                 return self.goal != OperatorGoal::Trial;
             }
             // As the refusal advises, if a broker was started by hand.
@@ -193,7 +194,8 @@ impl SimOperator {
                 it.allow_restart(question, "the operator", None).await
             };
             if self.ask("next", permit).await.is_some() && !self.cluster.lock().has_two_controllers {
-                self.cluster.lock().check_permit(id);
+                let image = self.controllers.lock().quorum.log().image();
+                self.cluster.lock().check_permit(id, &image);
                 self.restart(id, SimBrokerMode::KRaft).await;
                 self.pause().await;
             }
