@@ -5,7 +5,7 @@
 use rollout_sim::{list_sweep_seeds, run_history};
 
 /// Seeds that have broken a rule before.
-const KEPT_SEEDS: [u64; 11] = [
+const KEPT_SEEDS: [u64; 12] = [
     31,            // A broker dies for good during a restart by the operator.
     2_293_736_082, // The old file of a broker is edited after its death, and then the broker is retired.
     5_001_760,     // A rollback is called off while a controller has lost its log.
@@ -17,6 +17,7 @@ const KEPT_SEEDS: [u64; 11] = [
     3_500_001_716, // A controller misses the end of a trial.
     550_002_866,   // A broker dies during its restart, and is retired while its permit is open.
     1_550_001_376, // After a power cut, a broker that already runs in ZooKeeper mode is killed for its restart.
+    3_197_245_703, // `migrate` runs again while a broker starts in KRaft mode, and the session of its killed process lasts.
 ];
 
 #[test]

@@ -297,8 +297,8 @@ impl<'a> RollWatch<'a> {
         let step = self.keep_order(step, |id| ready.contains(&id)).await?;
         let step = self.inspect_migrated(step, report).await?;
 
-        let starting: Vec<_> =
-            report.list(RollPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
+        let mut starting = report.list(RollPlace::is_remaining);
+        starting.retain(|id| self.is_starting_in_kraft_mode(*id, report.place_of(*id)));
         Ok(self.starting.defer_restart(starting, step, Instant::now()))
     }
 
@@ -373,9 +373,12 @@ impl<'a> RollWatch<'a> {
         returning
     }
 
-    fn runs_with_kraft_file(&self, id: NodeId) -> bool {
+    /// Whether a broker that has not registered in KRaft mode has a new process that is about to.
+    fn is_starting_in_kraft_mode(&self, id: NodeId, place: RollPlace) -> bool {
         let Some(Ok(state)) = self.machines.get(&id) else { return false };
-        state.is_running && !state.has_failed && state.file.is_for_kraft_mode()
+        // If the old process was killed, the broker is not away until that process's session ends.
+        let was_stopped = place.is_away() || state.kraft_file.is_some();
+        was_stopped && state.is_running && !state.has_failed && state.file.is_for_kraft_mode()
     }
 
     fn are_back(&self, view: &ClusterView) -> Result<bool, Failure> {
