@@ -144,6 +144,8 @@ impl BrokerNeed {
     pub(crate) fn of(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> Self {
         // `is_due`: the broker still has to be switched. `is_begun`: a roll has left traces that concern this goal.
         let (is_due, is_begun) = match goal {
+            // Another operator has taken it to KRaft mode since this roll was planned.
+            RollGoal::Migration if state.file.is_for_kraft_mode() => (false, false),
             RollGoal::Migration => (!state.file.has_migration_settings(), state.file.has_migration_block()),
             RollGoal::Plain => (state.file.has_migration_block(), state.has_original_file),
             RollGoal::ZooKeeper => (
@@ -311,6 +313,12 @@ mod tests {
             let members = ClusterMembers { brokers, ..ClusterMembers::default() };
             assert_eq!(BrokerNeed::of(RollGoal::ZooKeeper, ONE, &state, &members), expected, "{state:?}, {serves}");
         }
+    }
+
+    #[test]
+    fn a_broker_in_kraft_mode_gets_no_migration_settings_even_if_it_is_down() {
+        let state = BrokerState { file: ConfigFile::new("process.roles=broker"), ..BrokerState::default() };
+        assert_eq!(BrokerNeed::of(RollGoal::Migration, ONE, &state, &ClusterMembers::default()), Nothing);
     }
 
     fn list_reasons(goal: RollGoal, members: &ClusterMembers) -> Vec<WaitReason> {
