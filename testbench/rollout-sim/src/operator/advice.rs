@@ -50,9 +50,7 @@ pub(super) fn repair(failure: &Failure, world: &mut SimWorld) {
     }
     for id in BROKER_IDS {
         let says = |words: &str| text.contains(&words.replace("ID", &id.to_string()));
-        let is_to_be_started = ["start broker ID", "start each broker", "start a broker", "start those that are down"]
-            .into_iter()
-            .any(says);
+        let is_to_be_started = ["start broker ID", "start each broker", "start a broker"].into_iter().any(says);
         if is_to_be_started || says("bID can't be reached") {
             world.boot(id);
         }
@@ -90,8 +88,10 @@ pub(super) fn find_command(
     let dead = BROKER_IDS
         .into_iter()
         .find(|id| world.brokers[id].is_dead && text.contains(&format!("`zk2kraft retire --broker {id}`")));
-    let is_stuck = text.contains("BROKER_LEFT_BEHIND")
-        && BROKER_IDS.iter().any(|id| world.brokers[id].is_dead && text.contains(&format!("broker {id}")));
+    let names_dead_broker =
+        BROKER_IDS.iter().any(|id| world.brokers[id].is_dead && text.contains(&format!("broker {id}")));
+    let has_stranded_brokers = text.contains("if you are sure that they have no controllers") && world.accepts_pauses;
+    let is_stuck = text.contains("BROKER_LEFT_BEHIND") && (names_dead_broker || has_stranded_brokers);
     let lost = CONTROLLER_IDS.into_iter().find(|id| text.contains(&format!("--lost-log {id}")));
     Some(match (dead, lost) {
         _ if advises(OperatorAction::Migrate) => (FollowedAdvice::NoWayBack, TypedCommand::TO_THE_END),

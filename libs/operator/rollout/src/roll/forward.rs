@@ -8,6 +8,7 @@ use metadata_core::id::NodeId;
 
 use super::readiness::list_unmet_conditions;
 use super::{RollStep, WaitReason};
+use crate::wording::advise_on_absent_broker;
 
 /// Chooses the next step. `restarted` are the brokers that this roll has restarted, and that are not back yet. After an
 /// interrupt the roll still waits for them, unless another broker is down too, because they can't get in sync without
@@ -28,7 +29,13 @@ pub(crate) fn decide_next_step(
         return Ok(RollStep::Stop);
     }
     roll.check_nothing_lost()?;
-    roll.check_none_vanished(restarted, question.at_once)?;
+    if let Err(mut failure) = roll.check_none_vanished(restarted, question.at_once) {
+        // Starting them is not always possible: one may be dead, or already run in KRaft mode without registering.
+        for id in roll.list(RollPlace::is_away) {
+            failure = failure.next(advise_on_absent_broker(id));
+        }
+        return Err(failure);
+    }
 
     // A broker that is down, perhaps because an earlier roll was interrupted, can be started even while partitions are
     // under-replicated, because starting it takes no partition offline.

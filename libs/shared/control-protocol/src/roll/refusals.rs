@@ -114,7 +114,6 @@ impl RollReport {
                 "brokers {} are missing",
                 vanished.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
             ))
-            .next("find out why; start those that are down with their old files")
-            .next("run the same command again once they are back"))
+            .next("find out why they have left, and run the same command again once they are back"))
     }
 }
