@@ -1,7 +1,8 @@
-//! Keeps a roll from restarting a broker that another run has only just launched. It does no IO.
+//! Makes a roll wait for a broker that another run has only just launched. It does no IO.
 //!
-//! A switch continues even if its run is killed. Until the broker registers, the controllers report it as down, or as
-//! still in its old mode, so the next run would otherwise restart it again.
+//! A switch continues even if its run is killed. Until the broker registers, the controllers report it as down. If its
+//! old process was killed, they even report it as in sync in its old mode, until that session ends. So the next run
+//! would otherwise restart it again, or stop a second broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,26 +16,31 @@ use super::{RollStep, WaitReason};
 /// repaired its file.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(90);
 
-/// Brokers that run with the file that the roll is to give them and have not registered, each with when that was first seen.
+/// Brokers that run with a new file and have not registered since, each with when that was first seen.
 #[derive(Default)]
 pub(super) struct StartingBrokers(BTreeMap<NodeId, Instant>);
 
 impl StartingBrokers {
-    /// Notes which brokers are `starting` now, and turns a step that would restart one of them too soon into a wait.
+    /// Notes which brokers are `starting` now, and turns a step into a wait if it would restart one of them too soon,
+    /// or would stop a broker that `is_serving`.
     pub(super) fn defer_restart(
         &mut self,
         starting: impl IntoIterator<Item = NodeId>,
         step: RollStep,
+        is_serving: impl Fn(NodeId) -> bool,
         now: Instant,
     ) -> RollStep {
         self.0 = starting.into_iter().map(|id| (id, self.0.get(&id).copied().unwrap_or(now))).collect();
 
         let RollStep::Restart(ids) = &step else { return step };
-        let may_still_register = |id: &NodeId| self.0.get(id).is_some_and(|since| now < *since + REGISTERS_WITHIN);
-        match ids.iter().find(|id| may_still_register(id)) {
-            Some(id) => RollStep::Wait(vec![WaitReason::Starting(*id)]),
-            None => step,
+        let stops_a_broker = ids.iter().any(|id| is_serving(*id));
+        for (id, since) in &self.0 {
+            let may_still_register = now < *since + REGISTERS_WITHIN;
+            if may_still_register && (stops_a_broker || ids.contains(id)) {
+                return RollStep::Wait(vec![WaitReason::Starting(*id)]);
+            }
         }
+        step
     }
 }
 
@@ -55,9 +61,16 @@ mod tests {
             ("it has ended", 101, None, true),
             ("it was launched again", 102, Some(1), false),
         ] {
-            let step =
-                brokers.defer_restart(starting.map(NodeId), restart.clone(), began + Duration::from_secs(second));
+            let now = began + Duration::from_secs(second);
+            let step = brokers.defer_restart(starting.map(NodeId), restart.clone(), |_| false, now);
             assert_eq!(step == restart, is_restarted, "{what}");
         }
+    }
+
+    #[test]
+    fn no_broker_that_serves_is_stopped_while_another_is_starting() {
+        let restart = RollStep::Restart([NodeId(1)].into());
+        let step = StartingBrokers::default().defer_restart([NodeId(2)], restart, |_| true, Instant::now());
+        assert_eq!(step, RollStep::Wait(vec![WaitReason::Starting(NodeId(2))]));
     }
 }

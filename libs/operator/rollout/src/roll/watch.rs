@@ -270,7 +270,7 @@ impl<'a> RollWatch<'a> {
         let step = on_zookeeper::decide_next_step(*goal, &needs, &self.members, &self.awaited, is_interrupted);
         let is_calm = self.members.obstacles.is_empty() && self.awaited.is_empty();
         let step = self.keep_order(step, |id| is_calm || !self.members.is_serving(id)).await?;
-        let step = self.starting.defer_restart(self.list_returning(), step, Instant::now());
+        let step = self.wait_for_starting(step);
 
         // Lost messages must not keep a broker that is down from being started, and don't concern a rollback that
         // restarts no broker.
@@ -296,10 +296,7 @@ impl<'a> RollWatch<'a> {
         let ready = report.list_ready();
         let step = self.keep_order(step, |id| ready.contains(&id)).await?;
         let step = self.inspect_migrated(step, report).await?;
-
-        let mut starting = report.list(RollPlace::is_remaining);
-        starting.retain(|id| self.is_starting_in_kraft_mode(*id, report.place_of(*id)));
-        Ok(self.starting.defer_restart(starting, step, Instant::now()))
+        Ok(self.wait_for_starting(step))
     }
 
     /// If the servers dictate an order, replaces the chosen brokers with the one that is next in line, or waits until
@@ -349,8 +346,14 @@ impl<'a> RollWatch<'a> {
         let states = self.roll.rollout.read_brokers(due).await;
         let objections: Vec<_> =
             states.iter().filter_map(|(id, state)| find_objection(*id, state.as_ref().ok()?)).collect();
-        let unseen: Vec<_> =
-            states.values().filter_map(|state| Some(WaitReason::Unseen(state.as_ref().err()?.clone()))).collect();
+        let mut reasons = Vec::new();
+        for (id, state) in &states {
+            match state {
+                Ok(state) if state.is_switching => reasons.push(WaitReason::Switching(*id)),
+                Ok(_) => {}
+                Err(failure) => reasons.push(WaitReason::Unseen(failure.clone())),
+            }
+        }
         self.uncompared.clear();
         self.machines.extend(states);
 
@@ -358,27 +361,33 @@ impl<'a> RollWatch<'a> {
             Failure::blocked("the restarts have stopped, because a broker in KRaft mode needs your attention"),
             &objections,
         )?;
-        if !unseen.is_empty() {
-            return Ok(RollStep::Wait(unseen));
+        if !reasons.is_empty() {
+            return Ok(RollStep::Wait(reasons));
         }
         self.roll.rollout.judge_restart(report, self.last_return).await.map(|()| step)
     }
 
-    /// The brokers that an earlier run has just started with their old files, but that still seem to serve in KRaft
-    /// mode. That lasts until the old session ends, if the broker was stopped without a controlled shutdown.
-    fn list_returning(&self) -> Vec<NodeId> {
-        let runs_with_old_file = |id| matches!(self.machines.get(&id), Some(Ok(state)) if state.runs_with_old_file());
-        let mut returning = self.members.list(MemberMode::InKraftMode);
-        returning.retain(|id| self.members.has_open_permit(*id) && runs_with_old_file(*id));
-        returning
+    fn wait_for_starting(&mut self, step: RollStep) -> RollStep {
+        let starting: Vec<_> = self.machines.keys().copied().filter(|id| self.is_starting(*id)).collect();
+        self.starting.defer_restart(starting, step, |id| self.members.is_serving(id), Instant::now())
     }
 
-    /// Whether a broker that has not registered in KRaft mode has a new process that is about to.
-    fn is_starting_in_kraft_mode(&self, id: NodeId, place: RollPlace) -> bool {
+    /// Whether a broker has a new process that the cluster does not know yet.
+    fn is_starting(&self, id: NodeId) -> bool {
         let Some(Ok(state)) = self.machines.get(&id) else { return false };
-        // If the old process was killed, the broker is not away until that process's session ends.
-        let was_stopped = place.is_away() || state.kraft_file.is_some();
-        was_stopped && state.is_running && !state.has_failed && state.file.is_for_kraft_mode()
+        let runs_with_kraft_file = state.is_running && !state.has_failed && state.file.is_for_kraft_mode();
+        match self.members.mode_of(id) {
+            // A rollback does not wait for such a broker, because it may be the very reason for the rollback.
+            MemberMode::Absent => runs_with_kraft_file && self.roll.goal == RollGoal::Kraft,
+            // In the next two cases the registration is that of a killed process. Our copies, or a permit, show that
+            // the broker was stopped, and that its file was not merely replaced.
+            MemberMode::OnZooKeeper => runs_with_kraft_file && state.kraft_file.is_some(),
+            MemberMode::InKraftMode => {
+                let was_stopped = state.zookeeper_file.is_some() || self.members.has_open_permit(id);
+                was_stopped && state.runs_with_old_file()
+            }
+            MemberMode::FencedInKraftMode => false,
+        }
     }
 
     fn are_back(&self, view: &ClusterView) -> Result<bool, Failure> {
