@@ -158,7 +158,9 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
     let meddle = async {
         for _ in 0..of_colleague.u8(..3) {
             sleep(TICK * of_colleague.u32(..150)).await;
+            world.borrow_mut().has_busy_colleague = true;
             _ = colleague.type_command([ends[0], ends[1], stops[2]][of_colleague.usize(..3)]).await;
+            world.borrow_mut().has_busy_colleague = false;
         }
     };
     let strike = async {
@@ -176,15 +178,15 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
 
 fn check_edits(world: &RefCell<SimWorld>) {
     let world = &mut *world.borrow_mut();
-    // No command touches the machine of a broker that has died and was retired, so an edit stays where it was made.
-    let mut remaining = world.brokers.iter().filter(|(_, broker)| !broker.is_dead || broker.is_listed);
-    let lost = remaining.find_map(|(id, broker)| {
-        let settings = broker.state.file.parse().unwrap_or_default();
-        broker
-            .edits
-            .iter()
-            .find(|key| settings.get(key).is_none())
-            .map(|key| format!("the file of broker {id} has lost {key}"))
+    let lost = world.brokers.iter().find_map(|(id, broker)| {
+        let mut files = vec![&broker.state.file];
+        // A dead broker may have been retired or left behind, and then an edit of its old file stays there.
+        if broker.is_dead {
+            files.extend(broker.state.unused_file.as_ref().map(|unused| &unused.file));
+        }
+        let is_kept = |key: &str| files.iter().any(|file| file.parse().unwrap_or_default().get(key).is_some());
+        let key = broker.edits.iter().find(|key| !is_kept(key))?;
+        Some(format!("the file of broker {id} has lost {key}"))
     });
     if let Some(how) = lost {
         world.violate(RolloutRule::NoEditIsLost, how);

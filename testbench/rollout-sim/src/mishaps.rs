@@ -57,6 +57,8 @@ impl MachineMishap {
         };
         if self.strike_at(id, world).is_some() {
             world.cover(self, name_host(id));
+            // A leader without a majority can't answer the next call.
+            world.quorum.advance();
         }
     }
 

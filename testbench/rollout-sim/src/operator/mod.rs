@@ -23,8 +23,8 @@ const WAITING_TIME: Duration = Duration::from_secs(120);
 const ROUNDS_MAX: usize = 60;
 const WITHIN: Duration = Duration::from_secs(150);
 const SILENCE_MAX: Duration = Duration::from_secs(150);
-/// A survey takes this long if one of its calls hangs, so what it reports may be this old.
-const SURVEY_TIME_MAX: Duration = Duration::from_secs(125);
+/// A survey takes this long if its slowest call hangs, so what it reports may be this old.
+const SURVEY_TIME_MAX: Duration = Duration::from_secs(605);
 const TYPING_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +60,12 @@ impl SimOperator<'_> {
     /// Types `goal`, and whatever its failures advise, until it is reached, or the way back is closed and the end is.
     pub(crate) async fn pursue(&self, mut goal: TypedCommand) {
         let mut command = goal;
-        for _ in 0..COMMANDS_MAX {
+        let mut attempts = 0;
+        while attempts < COMMANDS_MAX {
+            // No advice can lead to an end while a colleague keeps going the other way.
+            if !self.world.borrow().has_busy_colleague {
+                attempts += 1;
+            }
             let result = self.type_command(command).await;
             _ = self.type_command(TypedCommand::Status).await;
             if result.as_ref().is_err_and(|failure| format!("{failure:#}").contains("its permit expires within")) {

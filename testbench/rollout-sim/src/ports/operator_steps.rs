@@ -5,7 +5,7 @@ use rollout::port::SwitchOutcome;
 use tokio::time::sleep;
 
 use super::SimPorts;
-use crate::world::{OutcomeSlot, SimWorld, TICK};
+use crate::world::{OutcomeSlot, SESSION, SimWorld, TICK};
 
 type WorldChange = Box<dyn FnOnce(&mut SimWorld) -> Result<(), Failure>>;
 
@@ -48,6 +48,9 @@ impl SimPorts<'_> {
                         sleep(TICK).await;
                     }
                     if let Some(SwitchOutcome::Failed(failure)) = outcome.take() {
+                        // The step may have killed the broker and started it as before, which no command can see until
+                        // its session ends. The limits tell the operator to wait for that.
+                        sleep(SESSION).await;
                         return Err(failure);
                     }
                 }

@@ -25,7 +25,7 @@ use crate::rules::{RolloutRule, RuleViolation, SuccessClaim};
 
 pub(crate) const BROKER_IDS: [i32; 4] = [1, 2, 3, 4];
 pub(crate) const TICK: Duration = Duration::from_secs(1);
-const SESSION: Duration = Duration::from_secs(18);
+pub(crate) const SESSION: Duration = Duration::from_secs(18);
 const REGISTERED_AFTER: Duration = Duration::from_secs(3);
 const IN_SYNC_AFTER: Duration = Duration::from_secs(6);
 const KAFKA_STARTS_WITHIN_TICKS: u32 = 10;
@@ -55,6 +55,8 @@ pub(crate) struct SimWorld {
     pub(crate) random: fastrand::Rng,
     /// Whether an operator has accepted `REPLICA_OUT_OF_SYNC`.
     pub(crate) accepts_pauses: bool,
+    /// Whether a second operator is running a command.
+    pub(crate) has_busy_colleague: bool,
     /// How many calls were made, and what happens to those with certain numbers.
     pub(crate) calls: u64,
     pub(crate) call_faults: BTreeMap<u64, CallFault>,
@@ -79,6 +81,7 @@ impl SimWorld {
             quorum: SimQuorum::new(),
             random: fastrand::Rng::with_seed(seed),
             accepts_pauses: false,
+            has_busy_colleague: false,
             calls: 0,
             call_faults: BTreeMap::new(),
             late_switches: Vec::new(),
