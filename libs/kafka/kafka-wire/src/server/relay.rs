@@ -129,12 +129,19 @@ fn is_zookeeper_mode_controller_request(frame: &[u8]) -> bool {
 
 /// Whether the request changes the config of a broker. Such a request should go through a broker, because only a broker
 /// can validate the change (`ConfigAdminManager.preprocess`). Kafka's own controllers rely on that too.
-fn changes_brokers_configs(request: &Request) -> bool {
-    let broker = ConfigResourceType::Broker.code();
+///
+/// A change for `own_id` does not count, because a broker refuses every id but its own. Tools send one to each listed
+/// node, for example to remove the throttles after a reassignment.
+fn changes_brokers_configs(request: &Request, own_id: NodeId) -> bool {
+    let own_name = own_id.to_string();
+    let is_for_brokers =
+        |resource_type: i8, name: &str| resource_type == ConfigResourceType::Broker.code() && name != own_name;
     match request {
-        Request::AlterConfigs(request) => request.resources.iter().any(|resource| resource.resource_type == broker),
+        Request::AlterConfigs(request) => {
+            request.resources.iter().any(|resource| is_for_brokers(resource.resource_type, &resource.resource_name))
+        }
         Request::IncrementalAlterConfigs(request) => {
-            request.resources.iter().any(|resource| resource.resource_type == broker)
+            request.resources.iter().any(|resource| is_for_brokers(resource.resource_type, &resource.resource_name))
         }
         _ => false,
     }
@@ -286,7 +293,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
 
             refuse_if_brokers_classes_needed(&request, &caller.principal, relay_targets)
                 .inspect_err(|_| exchange.note_not_relayed(&frame, &caller))?;
-            let is_validated_by_broker = may_relay && changes_brokers_configs(&request);
+            let is_validated_by_broker = may_relay && changes_brokers_configs(&request, relay_targets.own_id());
             if !is_validated_by_broker {
                 exchange.serve(&mut caller, PendingRequest { response_context, request, permit }).await?;
                 continue;

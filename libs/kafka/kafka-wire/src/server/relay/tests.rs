@@ -379,6 +379,8 @@ async fn a_broker_checks_a_change_of_the_brokers_configs_unless_it_would_need_th
         (&[(TOPIC, "orders"), (BROKER, "1")], false, true),
         (&[(TOPIC, "orders")], false, false),
         (&[(BROKER, "")], true, false),
+        // A broker would refuse another node's id. `kafka-reassign-partitions.sh --verify` sends this to every node.
+        (&[(BROKER, "3000")], false, false),
     ] {
         let resource = |&(code, name): &(i8, &str)| {
             AlterConfigsResource::default().with_resource_type(code).with_resource_name(text(name))
