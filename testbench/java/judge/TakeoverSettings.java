@@ -110,8 +110,8 @@ final class TakeoverSettings {
         Map<String, ?> login = Configuration.getConfiguration().getAppConfigurationEntry("Client")[0].getOptions();
         String lines = "username=" + login.get("username") + "\npassword=" + login.get("password") + "\n";
         controller.setProperty("zookeeper.auth.sasl.file", Files.writeString(folder.resolve("zookeeper-login"), lines).toString());
-        // Some tests secure znodes although their brokers don't.
-        controller.setProperty("zookeeper.set.acl", "true");
+        // The harness secures the znodes that it creates, unless a test turns that off for it and for the brokers.
+        controller.putIfAbsent("zookeeper.set.acl", "true");
     }
 
     /** The controller accepts the users that the broker accepts, and logs in as the broker does. */
