@@ -23,11 +23,14 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: rustup toolchain install
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.15"
       # The stage `rollout` boots containers with Debian, which needs its keys, and root.
       - name: Install Debian's keys
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
       - name: Run the checks
-        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_17_X64" .ci/run
+        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_25_X64" .ci/run
       - name: Keep the logs
         if: ${{ !success() }}
         uses: actions/upload-artifact@v4

@@ -48,15 +48,24 @@ jobs:
           sudo apt-get update
           sudo DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
             debian-archive-keyring debootstrap krb5-admin-server krb5-kdc musl-tools systemd-container
-      # The old releases of kafka-python don't run on Python 3.12.
+      # Old releases of the clients need Python 3.11. The last one named is the default.
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version: |
+            3.11
+            3.15
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.27"
+          cache: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: "26"
       # The machines get Java 8 and 11 from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         if: startsWith(matrix.command, 'prove')
       - name: Run it
-        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_17_X64" cargo xtask ${{ matrix.command }}
+        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_25_X64" cargo xtask ${{ matrix.command }}
       # A scenario that fails leaves its transcript and the servers' logs in a folder that only root may read.
       - name: Collect the logs
         if: ${{ !success() }}

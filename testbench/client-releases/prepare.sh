@@ -2,7 +2,8 @@
 # prepare.sh CLIENT RELEASE SOURCE CACHE
 #
 # Fetches or compiles one release of a client in a folder of CACHE, unless it is there, and prints the path of a program
-# that runs it as README.md describes. The first three arguments are columns of the table.
+# that runs it as README.md describes. The first three arguments are columns of the table. JAVA_17 names the `java`
+# for the Java clients.
 set -euo pipefail
 
 client=$1 release=$2 source=$3
@@ -10,7 +11,9 @@ here=$(cd "$(dirname "$0")" && pwd)
 mkdir -p "$4"
 cache=$(cd "$4" && pwd)
 folder=$cache/$client-$release-${source// /-}
-java=${JAVA_HOME:+$JAVA_HOME/bin/}java
+# Old releases need a Java and a Python of their own time.
+java=${JAVA_17:-java}
+python=python3.11
 quick=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m)
 
 # Runs a command unless an earlier run has completed the file that it is for.
@@ -66,9 +69,9 @@ debian=(env "LD_LIBRARY_PATH=$folder/files/usr/lib/x86_64-linux-gnu" "PYTHONPATH
 case $client/$source in
 librdkafka/PyPI)
     # The wheels of confluent-kafka contain the library, which needs no particular Python.
-    python=37
-    if [[ $release = 0.* ]]; then python=36; fi
-    fetch_once "$folder/files" install_with_pip --no-deps --python-version "$python" --abi "cp${python}m" \
+    wheel=37
+    if [[ $release = 0.* ]]; then wheel=36; fi
+    fetch_once "$folder/files" install_with_pip --no-deps --python-version "$wheel" --abi "cp${wheel}m" \
         --platform manylinux2014_x86_64 --platform manylinux_2_28_x86_64 "confluent-kafka==$release"
     library=$(find "$folder/files" -name 'librdkafka*.so*')
     command=(env "LD_LIBRARY_PATH=$(dirname "$library")" python3 "$here/clients.py" librdkafka "$library")
@@ -83,15 +86,15 @@ kcat/Debian\ 12)
     ;;
 confluent-kafka-python/Debian\ 12)
     fetch_once "$folder/files" unpack_from_debian python3-confluent-kafka librdkafka1 libsasl2-2
-    command=("${debian[@]}" python3.11 "$here/clients.py" "$client")
+    command=("${debian[@]}" "$python" "$here/clients.py" "$client")
     ;;
 kafka-python/Debian*)
     fetch_once "$folder/files" unpack_from_debian python3-kafka
-    command=("${debian[@]}" python3 "$here/clients.py" "$client")
+    command=("${debian[@]}" "$python" "$here/clients.py" "$client")
     ;;
 */PyPI)
-    fetch_once "$folder/files" install_with_pip "${client/confluent-kafka-python/confluent-kafka}==$release"
-    command=(env "PYTHONPATH=$folder/files" python3 "$here/clients.py" "$client")
+    fetch_once "$folder/files" install_with_pip --python-version "${python#python}" "${client/confluent-kafka-python/confluent-kafka}==$release"
+    command=(env "PYTHONPATH=$folder/files" "$python" "$here/clients.py" "$client")
     ;;
 kafkajs/npm)
     fetch_once "$folder/files" npm install --no-audit --no-fund --prefix files "kafkajs@$release"

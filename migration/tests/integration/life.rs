@@ -819,7 +819,7 @@ async fn brokers_that_write_all_the_time_keep_no_comparison_waiting() {
     cluster.in_step(&handle).await;
     let calls = Arc::clone(&cluster.calls);
     let writing = tokio::spawn(async move {
-        for number in 0u64.. {
+        for number in 0..u64::MAX {
             calls.shared.send_replace(Some([("1".to_owned(), number.to_string())].into()));
             tokio::task::yield_now().await;
         }

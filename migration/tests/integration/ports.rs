@@ -84,7 +84,7 @@ pub(crate) struct Calls {
 
 /// Decrements a count. Returns whether it was above 0.
 pub(crate) fn take(count: &AtomicUsize) -> bool {
-    count.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+    count.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
 }
 
 impl Calls {

@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use testbed::kafka::TestedRelease;
 use testbed::kafka::compiler::{compile, compiler_artifact};
-use testbed::kafka::packages::{LIBRDKAFKA, install_python_package};
+use testbed::kafka::packages::LIBRDKAFKA;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
-use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_default_java, maven_jars};
 
 use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
 
@@ -114,8 +114,7 @@ impl TwinClients {
 
 /// The command lines of the Java client and of librdkafka.
 fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], Failure> {
-    let java =
-        find_java().ok_or_else(|| Failure::failed("there is no Java in JAVA_HOME or on the PATH: install Java 17"))?;
+    let java = find_default_java().map_err(Failure::from_error)?;
     let artifacts = [
         MavenArtifact::new("org.apache.kafka", "kafka-clients", TestedRelease::V3_9.version()),
         MavenArtifact::new("com.fasterxml.jackson.core", "jackson-databind", "2.16.2"),
@@ -130,9 +129,9 @@ fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], Failure> 
     let jars = class_path(&jars);
     let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());
     let mut java = Command::new(java);
-    let mut python = Command::new("python3");
+    let mut python = LIBRDKAFKA.prepare_python(cache, say)?;
     java.args(JAVA_QUICK_START).args(["-Xmx512m", "-cp", &class_path, "twin.Main"]);
-    python.env("PYTHONPATH", install_python_package(LIBRDKAFKA, cache, say)?).args(["-c", PYTHON_SOURCE]);
+    python.args(["-c", PYTHON_SOURCE]);
     Ok([java, python])
 }
 

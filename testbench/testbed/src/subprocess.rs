@@ -36,10 +36,12 @@ pub fn counted(object: &Value) -> Option<ComparisonCounts> {
 /// has built for it.
 pub fn find_own_program() -> Result<PathBuf, Failure> {
     let own = std::env::current_exe().map_err(|error| Failure::failed("can't find this program").because(&error))?;
-    Ok(match own.parent() {
-        Some(folder) if folder.ends_with("deps") => folder.with_file_name("testbench"),
-        _ => own,
-    })
+    // Cargo puts a test into `PROFILE/build/PACKAGE/HASH/out`, and a program into `PROFILE`.
+    let is_test = own.parent().is_some_and(|folder| folder.ends_with("out"));
+    match own.ancestors().nth(4) {
+        Some(folder) if is_test && folder.ends_with("build") => Ok(folder.with_file_name("testbench")),
+        _ => Ok(own),
+    }
 }
 
 /// The build of zk2kraft to test: the value of `--program`, or else this program.

@@ -1,9 +1,8 @@
 //! Finds or downloads the program of a real ZooKeeper.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
-use super::debian;
+use super::java::find_java_for_zookeeper_mode;
 use super::maven::{MavenArtifact, class_path, list_jars, maven_jars};
 use super::server::ServerError;
 
@@ -61,8 +60,6 @@ impl std::str::FromStr for ZooKeeperRelease {
     }
 }
 
-const DEBIAN_PACKAGE: &str = "openjdk-17-jre-headless";
-
 /// An installed ZooKeeper that can be started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZooKeeperProgram {
@@ -83,34 +80,13 @@ pub struct ZooKeeperProgram {
 /// # Errors
 /// Why there is none, and what to install.
 pub fn find_zookeeper(release: ZooKeeperRelease, say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, ServerError> {
-    let java = match find_java() {
-        Some(java) => java,
-        None => {
-            let needed = format!("install Java 17 (on Debian: apt-get install {DEBIAN_PACKAGE})");
-            debian::install(&[DEBIAN_PACKAGE], say).map_err(|reason| {
-                ServerError::new(format!("there is no java in JAVA_HOME or on the PATH, and {reason}: {needed}"))
-            })?;
-            find_java().ok_or_else(|| ServerError::new("java was installed, but can't be run"))?
-        }
-    };
+    let java = find_java_for_zookeeper_mode(say)?;
     if let Some(home) = std::env::var_os("ZOOKEEPER_HOME").filter(|_| release == ZooKeeperRelease::default()) {
         return from_home(Path::new(&home), &java);
     }
     let jars = maven_jars(&format!("zookeeper-{}", release.version()), &release.artifacts(), say)?;
     let source = format!("ZooKeeper {} from Maven", release.version());
     Ok(ZooKeeperProgram { java, class_path: class_path(&jars), source })
-}
-
-/// Options for a Java process that is short-lived or mostly idle, where the optimizing compiler costs more CPU time than it saves.
-pub const JAVA_QUICK_START: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
-
-/// A `java` that can be run: in `JAVA_HOME`, or on the PATH.
-pub fn find_java() -> Option<String> {
-    let at_home = std::env::var_os("JAVA_HOME").map(|home| Path::new(&home).join("bin/java"));
-    let candidates = at_home.into_iter().chain([PathBuf::from("java")]);
-    candidates
-        .filter_map(|java| java.to_str().map(str::to_owned))
-        .find(|java| Command::new(java).arg("-version").output().is_ok_and(|output| output.status.success()))
 }
 
 fn from_home(home: &Path, java: &str) -> Result<ZooKeeperProgram, ServerError> {

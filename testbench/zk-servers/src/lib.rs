@@ -7,11 +7,13 @@
 
 mod debian;
 mod install;
+mod java;
 mod maven;
 pub mod proxy;
 pub mod server;
 mod shared;
 
-pub use self::install::{JAVA_QUICK_START, ZooKeeperProgram, ZooKeeperRelease, find_java, find_zookeeper};
+pub use self::install::{ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
+pub use self::java::{JAVA_QUICK_START, find_default_java, find_java_17, find_java_for_zookeeper_mode};
 pub use self::maven::{MavenArtifact, class_path, maven_jars};
 pub use self::shared::{start_shared_server, start_shared_server_of, unique_path};

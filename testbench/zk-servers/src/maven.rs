@@ -5,7 +5,7 @@ use std::process::Command;
 use std::{fs, io};
 
 use super::debian;
-use super::install::JAVA_QUICK_START;
+use super::java::JAVA_QUICK_START;
 use super::server::ServerError;
 
 const DEBIAN_PACKAGE: &str = "maven";

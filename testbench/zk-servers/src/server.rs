@@ -15,7 +15,8 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use zk_session::config::ZkCredentials;
 
-use super::install::{JAVA_QUICK_START, ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
+use super::install::{ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
+use super::java::JAVA_QUICK_START;
 
 const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 

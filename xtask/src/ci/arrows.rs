@@ -40,7 +40,7 @@ const ARROWS: [(&str, &str); 36] = [
     ("kafka-common", "metadata-core"),
     ("kafka-config", "diagnostics metadata-core"),
     ("pem-files", "metadata-core"),
-    ("broker-registry", "fencing metadata-core"),
+    ("broker-registry", "metadata-core"),
     ("kafka-log", "kafka-config metadata-core"),
     ("kafka-wire", "connection-slots kafka-common kafka-config metadata-core pem-files"),
     ("launch", "kafka-config metadata-core"),

@@ -122,7 +122,7 @@ impl Changes {
         if count == 0 {
             return Vec::new();
         }
-        let mut pick = || usize::try_from(self.below(count)).map_or(0, |at| at);
+        let mut pick = || usize::try_from(self.below(count)).unwrap_or(0);
         let (topic_id, name) = topics[pick()];
         let (other, _) = topics[pick()];
         let anew = TopicId(Uuid::from_u64_pair(self.made, u64::MAX));

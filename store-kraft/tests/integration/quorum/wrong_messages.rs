@@ -135,7 +135,7 @@ async fn wrong_requests_with_a_right_checksum_harm_only_the_voter_that_gets_them
     let (mut quorum, faulty) = start_with_faulty_voter(move |message| {
         noted.lock().insert((message[..4].to_vec(), message.len() / 16), message.clone());
         if message.starts_with(&REQUEST)
-            && let Ok(turn) = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
+            && let Ok(turn) = left.try_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
         {
             let at = REQUEST.len() + turn % (message.len() - REQUEST.len());
             message[at] ^= 1 << (turn % 3);

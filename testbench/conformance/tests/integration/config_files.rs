@@ -12,7 +12,7 @@ use proptest::sample::select;
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
 use testbed::kafka::TestedRelease;
-use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_default_java, maven_jars};
 
 const SOURCE: &str = include_str!("../../../java/configuration/Reads.java");
 
@@ -110,7 +110,7 @@ fn files_are_read_as_every_release_reads_them() {
         fs::write(files.join(format!("random-{number:04}")), latin1).unwrap();
     }
 
-    let java = find_java().unwrap();
+    let java = find_default_java().unwrap();
     let source = folder.path().join("Reads.java");
     fs::write(&source, SOURCE).unwrap();
     let compiler = jars(

@@ -5,7 +5,7 @@ use std::process::Command;
 use kafka_common::is_retriable;
 use testbed::kafka::TestedRelease;
 use testbed::kafka::compiler::{compile, compiler_artifact};
-use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_default_java, maven_jars};
 
 const SOURCE: &str = include_str!("../../../java/configuration/ErrorKinds.java");
 
@@ -15,7 +15,7 @@ fn retriable_errors_are_those_of_kafka_4() {
     let artifacts =
         [compiler_artifact(), MavenArtifact::new("org.apache.kafka", "kafka-clients", TestedRelease::V4.version())];
     let jars = class_path(&maven_jars("compiler-for-kafka-4", &artifacts, &|line| eprintln!("{line}")).unwrap());
-    let java = find_java().unwrap();
+    let java = find_default_java().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let classes = compile(&java, &jars, &[("ErrorKinds.java", SOURCE)], folder.path()).unwrap();
     let ran = Command::new(&java)

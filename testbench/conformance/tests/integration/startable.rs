@@ -36,8 +36,7 @@ async fn find_kafkas_refusal(release: &Path, config: &Properties) -> Option<Stri
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("server.properties");
     config.write(&file).unwrap();
-    let java = std::env::var_os("JAVA_HOME").map_or_else(|| "java".into(), |home| Path::new(&home).join("bin/java"));
-    let mut command = Command::new(java);
+    let mut command = Command::new(zk_servers::find_default_java().unwrap());
     command.arg("-cp").arg(find_libs(release).unwrap().join("*"));
     command.args(["kafka.tools.StorageTool", "info", "--config"]).arg(&file);
     let output = command.output().await.unwrap();

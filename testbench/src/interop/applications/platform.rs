@@ -15,7 +15,7 @@ use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::{Properties, TestedRelease};
 use tokio::process::Command;
 use tokio::time::sleep;
-use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, maven_jars};
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java_17, maven_jars};
 
 use super::programs::{RunningApplication, read_committed, with_coordinators};
 
@@ -38,7 +38,8 @@ async fn build_applications(run: &ScenarioRun) -> Result<String, Failure> {
     run_blocking("the applications were not compiled", move || {
         let jars =
             class_path(&maven_jars("applications", &artifacts, &|line| shell.note(line)).map_err(Failure::from_error)?);
-        compile("java", &jars, &SOURCES, &folder).map(|classes| format!("{jars}:{}", classes.display()))
+        let java = find_java_17().map_err(Failure::from_error)?;
+        compile(&java, &jars, &SOURCES, &folder).map(|classes| format!("{jars}:{}", classes.display()))
     })
     .await
 }
@@ -49,10 +50,11 @@ fn start_java(
     class_path: &str,
     arguments: &[&str],
 ) -> Result<RunningApplication, Failure> {
+    let java = find_java_17().map_err(Failure::from_error)?;
     RunningApplication::start(
         run,
         name,
-        Command::new("java").args(JAVA_QUICK_START).args(["-cp", class_path]).args(arguments),
+        Command::new(java).args(JAVA_QUICK_START).args(["-cp", class_path]).args(arguments),
     )
 }
 

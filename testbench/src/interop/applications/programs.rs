@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use cluster::{ClusterSetup, ScenarioRun, TestCluster, failed, wait_until};
 use diagnostics::{Failure, run_blocking};
-use testbed::kafka::packages::{LIBRDKAFKA, install_python_package};
+use testbed::kafka::packages::{LIBRDKAFKA, PythonPackage};
 use testbed::kafka::{TestedRelease, tail};
 use tokio::process::{Child, Command};
 
@@ -23,12 +23,11 @@ pub(super) fn with_coordinators(brokers: i32) -> ClusterSetup {
         .broker_setting("group.initial.rebalance.delay.ms", "0")
 }
 
-/// Returns the folder with a package such as [`LIBRDKAFKA`].
-pub(super) async fn install_librdkafka(run: &ScenarioRun, package: &str) -> Result<PathBuf, Failure> {
+/// Returns a command for a Python that can import a package such as [`LIBRDKAFKA`].
+pub(crate) async fn prepare_python(run: &ScenarioRun, package: PythonPackage) -> Result<Command, Failure> {
     let shell = run.lab.shell().clone();
     let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
-    let package = package.to_owned();
-    run_blocking("librdkafka is missing", move || install_python_package(&package, &cache, &|line| shell.note(line)))
+    run_blocking("a client for Python is missing", move || package.prepare_python(&cache, &|line| shell.note(line)))
         .await
 }
 
@@ -64,8 +63,7 @@ impl RunningApplication {
         arguments: &[&str],
     ) -> Result<Self, Failure> {
         let run = cluster.run;
-        let mut python = Command::new("python3");
-        python.env("PYTHONPATH", install_librdkafka(run, LIBRDKAFKA).await?);
+        let mut python = prepare_python(run, LIBRDKAFKA).await?;
         python.args(["-u", "-c", include_str!("../../../python/applications.py"), action, &cluster.bootstrap()]);
         Self::start(run, &[&[action], arguments].concat().join("-"), python.args(arguments))
     }

@@ -80,7 +80,7 @@ pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[i32]) -> Result
     let cluster = TestCluster::start(run, ClusterSetup::brokers(brokers.into())).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 2]], 10).await?;
     cluster.take_over().await?;
-    let programs = ClientPrograms::install(&cluster).await?;
+    let programs = ClientPrograms::new(&cluster);
     for restarted in 1..=stops.last().copied().unwrap_or_default() {
         // The clients' topics have a single replica.
         cluster.migrate_broker(restarted - 1, "").await?;
@@ -129,7 +129,7 @@ pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), 
     first.settings.remove("authorizer.class.name");
     first.start().await?;
     cluster.wait_until_in_sync().await?;
-    check_all_clients(&cluster, &ClientPrograms::install(&cluster).await?, 1, &[]).await
+    check_all_clients(&cluster, &ClientPrograms::new(&cluster), 1, &[]).await
 }
 
 /// The rates are only reported, because they depend on which broker a client happens to ask.

@@ -58,7 +58,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     set_segment_bytes(&cluster, "1048576").await?;
 
     cluster.migrate("").await?;
-    let error = ClientPrograms::install(&cluster).await?.act_once("librdkafka", "write-ahead").await?;
+    let error = ClientPrograms::new(&cluster).act_once("librdkafka", "write-ahead").await?;
     run.check("a message stamped two hours ahead is taken", error.is_none(), error.as_deref().unwrap_or("it is"));
     check_freeze(&cluster).await?;
     cluster.check_works().await

@@ -26,7 +26,7 @@ async fn start(run: &ScenarioRun, release: TestedRelease) -> Result<(TestCluster
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
     cluster.init().await?;
-    let programs = ClientPrograms::install(&cluster).await?;
+    let programs = ClientPrograms::new(&cluster);
     Ok((cluster, programs))
 }
 

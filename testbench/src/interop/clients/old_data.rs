@@ -29,7 +29,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     .into_iter()
     .fold(setup, |setup, (key, value)| setup.setting(key, value));
     let mut cluster = TestCluster::start(run, setup).await?;
-    let programs = ClientPrograms::install(&cluster).await?;
+    let programs = ClientPrograms::new(&cluster);
     let topics = FORMATS.map(|(topic, ..)| topic.to_owned());
     for (topic, release, magic) in FORMATS {
         cluster.client.create_topic(0, topic, &[&[0, 1]]).await?;

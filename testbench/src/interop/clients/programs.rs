@@ -4,16 +4,18 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster::{ScenarioRun, TestCluster, failed};
-use diagnostics::{Failure, run_blocking};
-use testbed::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, install_python_package, run_go};
-use testbed::kafka::{TestedRelease, tail};
+use cluster::{ScenarioRun, TestCluster};
+use diagnostics::Failure;
+use testbed::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, PythonPackage, run_go};
+use testbed::kafka::tail;
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
+use crate::interop::applications::prepare_python;
+
 /// The releases that most installations from before Kafka 4 have.
-const KAFKA_PYTHON: &str = "kafka-python==2.0.2";
+const KAFKA_PYTHON: PythonPackage = PythonPackage::old("kafka-python==2.0.2");
 const SARAMA: &str = "github.com/Shopify/sarama@v1.30.0";
 
 /// Each program gives up on a topic within half a minute, and few topics take that long.
@@ -22,25 +24,14 @@ const RUN_MAX: Duration = Duration::from_secs(600);
 pub(super) struct ClientPrograms<'a> {
     run: &'a ScenarioRun,
     bootstrap: String,
-    python_path: String,
     /// It is compiled when it is first needed.
     go_program: OnceCell<PathBuf>,
 }
 
 impl<'a> ClientPrograms<'a> {
-    pub(super) async fn install(cluster: &TestCluster<'a>) -> Result<Self, Failure> {
-        let run = cluster.run;
-        let shell = cluster.run.lab.shell().clone();
-        let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
-        let install = move || {
-            let folders =
-                [LIBRDKAFKA, KAFKA_PYTHON].map(|it| install_python_package(it, &cache, &|line| shell.note(line)));
-            let folders = folders.into_iter().map(|it| it.map(|folder| folder.display().to_string()));
-            folders.collect::<Result<Vec<_>, _>>().map_err(failed("Python's clients are missing"))
-        };
-        let python_path = run_blocking("Python's clients are missing", install).await?.join(":");
-        let addresses: Vec<_> = cluster.brokers.iter().map(|it| it.address.as_str()).collect();
-        Ok(Self { run, bootstrap: addresses.join(","), python_path, go_program: OnceCell::new() })
+    pub(super) fn new(cluster: &TestCluster<'a>) -> Self {
+        let addresses: Vec<_> = cluster.brokers.iter().map(|broker| broker.address.as_str()).collect();
+        Self { run: cluster.run, bootstrap: addresses.join(","), go_program: OnceCell::new() }
     }
 
     async fn compile_go_program(&self) -> Result<PathBuf, Failure> {
@@ -65,8 +56,9 @@ impl<'a> ClientPrograms<'a> {
         let mut command = if client.starts_with("sarama") || client == "franz-go" {
             Command::new(self.go_program.get_or_try_init(|| self.compile_go_program()).await?)
         } else {
-            let mut python = Command::new("python3");
-            python.env("PYTHONPATH", &self.python_path).args(["-c", include_str!("../../../python/clients.py")]);
+            let package = if client.starts_with("kafka-python") { KAFKA_PYTHON } else { LIBRDKAFKA };
+            let mut python = prepare_python(self.run, package).await?;
+            python.args(["-c", include_str!("../../../python/clients.py")]);
             python
         };
         command

@@ -12,7 +12,7 @@ use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::{Properties, TestedRelease, tail};
 use testbed::subprocess;
 use tokio::time::{Instant, sleep};
-use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java_17, maven_jars};
 
 use super::ControllerUnderTest;
 use super::classes::TestExceptions;
@@ -147,8 +147,7 @@ impl KafkaTestRunner {
     }
 
     fn prepare_blocking(folder: PathBuf, say: &dyn Fn(&str)) -> Result<Self, Failure> {
-        let java = find_java()
-            .ok_or_else(|| Failure::failed("there is no Java in JAVA_HOME or on the PATH: install Java 17"))?;
+        let java = find_java_17().map_err(Failure::from_error)?;
         let mut jars = maven_jars(&format!("kafka-{RELEASE}-tests"), &artifacts(), say).map_err(Failure::from_error)?;
         // An earlier version of a library that the tests have under another name. It comes with the Kerberos server.
         jars.retain(|jar| !jar.to_string_lossy().contains("bcprov-jdk15on"));

@@ -58,7 +58,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 /// first.
 fn to_script(page: &str) -> String {
     let parts: Vec<_> = page.split("```").collect();
-    let blocks = parts.chunks_exact(2).filter_map(|pair| Some((pair[0].trim_end(), pair[1].split_once('\n')?)));
+    let (pairs, _) = parts.as_chunks();
+    let blocks = pairs.iter().filter_map(|[before, block]| Some((before.trim_end(), block.split_once('\n')?)));
     let to_commands = |(before, (language, content)): (&str, (&str, &str))| match language {
         "properties" | "sh" => {
             let file = before.rsplit("\n\n").next().and_then(|it| it.split('`').nth(1)).unwrap_or_default();

@@ -44,7 +44,7 @@ impl ControllerAddresses {
     pub(crate) fn whom_to_ask(&self, last: Option<i32>) -> Option<(i32, &str)> {
         let leader = self.leader.load(Ordering::Relaxed);
         let known = self.addresses.get_key_value(&leader).filter(|_| last != Some(leader));
-        let after = last.map_or(NONE, |last| last);
+        let after = last.unwrap_or(NONE);
         let next = self.addresses.iter().find(|(id, _)| **id > after).or_else(|| self.addresses.iter().next());
         known.or(next).map(|(id, at)| (*id, at.as_str()))
     }

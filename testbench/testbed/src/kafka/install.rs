@@ -1,5 +1,6 @@
 //! Kafka's jars, and the Java that runs them.
 
+use std::cmp::Ordering;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -8,7 +9,9 @@ use std::time::Duration;
 
 use diagnostics::Failure;
 use tokio::io::AsyncWriteExt as _;
-use zk_servers::{JAVA_QUICK_START, class_path, find_java, maven_jars};
+use zk_servers::{
+    JAVA_QUICK_START, class_path, find_default_java, find_java_17, find_java_for_zookeeper_mode, maven_jars,
+};
 
 use super::KafkaDump;
 use super::classes::{ArchiveRecording, ClassArchive};
@@ -47,12 +50,12 @@ impl KafkaInstallation {
     /// # Errors
     /// Java or Maven is missing, or the download fails. The error contains what to install.
     pub fn find(release: TestedRelease, say: &dyn Fn(&str)) -> Result<Self, Failure> {
-        let java = find_java().ok_or_else(|| {
-            Failure::failed(
-                "there is no Java in JAVA_HOME or on the PATH: install Java 17 (on Debian: apt-get install \
-             openjdk-17-jre-headless)",
-            )
-        })?;
+        let java = match release.cmp(&TestedRelease::V3_9) {
+            Ordering::Less => find_java_17(),
+            Ordering::Equal => find_java_for_zookeeper_mode(say),
+            Ordering::Greater => find_default_java(),
+        };
+        let java = java.map_err(Failure::from_error)?;
         let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say).map_err(Failure::from_error)?;
         let class_path = class_path(&jars).into();
         let classes = ClassArchive::beside(&jars);

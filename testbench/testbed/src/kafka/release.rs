@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use diagnostics::Failure;
 use zk_servers::MavenArtifact;
 
-/// A release of Apache Kafka. All of them run on Java 17.
+/// A release of Apache Kafka.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
 pub enum TestedRelease {
     /// The last release line whose tools use ZooKeeper for everything. Its topics have no ids yet.

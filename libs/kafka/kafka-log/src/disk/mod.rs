@@ -118,7 +118,7 @@ impl FileSystem {
     fn take_room(&self, wanted: usize) -> usize {
         use std::sync::atomic::Ordering::SeqCst;
         let Some(room) = &self.room else { return wanted };
-        let had = room.fetch_update(SeqCst, SeqCst, |room| Some(room.saturating_sub(wanted as u64)));
+        let had = room.try_update(SeqCst, SeqCst, |room| Some(room.saturating_sub(wanted as u64)));
         wanted.min(usize::try_from(had.unwrap_or(0)).unwrap_or(usize::MAX))
     }
 

@@ -6,14 +6,14 @@ use std::fs;
 
 use cluster::{ClusterFixture as _, CommandOutput, STEP_MAX, ScenarioRun, TestCluster, holds_within};
 use diagnostics::Failure;
-use testbed::kafka::packages::LIBRDKAFKA;
+use testbed::kafka::packages::{LIBRDKAFKA, PythonPackage};
 use testbed::kafka::{KafkaProgram, TestedRelease};
 
 use super::{EVERYWHERE, LISTENER, TrafficSpec, announce, start_cluster};
 use crate::interop::applications::programs::RunningApplication;
 
 /// Kafka 4 refuses its login with SCRAM.
-const OLD_LIBRDKAFKA: &str = "confluent-kafka==2.3.0";
+const OLD_LIBRDKAFKA: PythonPackage = PythonPackage::old("confluent-kafka==2.3.0");
 const OLD_SOFTWARE: &str = "CLIENT_UNSUPPORTED:confluent-kafka-python-2.3.0-rdkafka-2.3.0";
 
 /// The applications with that release: what each is, its address, and its roles.

@@ -8,10 +8,10 @@ use std::process::Stdio;
 
 use cluster::{ClusterFixture as _, ScenarioRun, TestCluster, failed};
 use diagnostics::Failure;
+use testbed::kafka::packages::PythonPackage;
 use testbed::kafka::{KafkaProgram, TestedRelease};
-use tokio::process::Command;
 
-use super::programs::{RunningApplication, install_librdkafka, with_coordinators};
+use super::programs::{RunningApplication, prepare_python, with_coordinators};
 
 const LISTENER: &str = "CLIENTS";
 
@@ -57,7 +57,7 @@ async fn start_cluster(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
 /// A process of `testbench/python/traffic.py`.
 struct TrafficSpec<'a> {
     /// The package with its librdkafka.
-    package: &'a str,
+    package: PythonPackage,
     listener: &'a str,
     user: &'a str,
     /// The loopback address from which it connects.
@@ -68,9 +68,8 @@ struct TrafficSpec<'a> {
 impl TrafficSpec<'_> {
     async fn start(&self, cluster: &TestCluster<'_>) -> Result<RunningApplication, Failure> {
         let run = cluster.run;
-        let mut python = Command::new("python3");
+        let mut python = prepare_python(run, self.package).await?;
         python.args(["traffic.py", &cluster.bootstrap_at(self.listener)]).args(self.roles);
-        python.env("PYTHONPATH", install_librdkafka(run, self.package).await?);
         python.env("LD_PRELOAD", run.folder.join("own_address.so"));
         python.env("OWN_ADDRESS", self.address).env("USER_NAME", self.user);
         let first_role = self.roles.first().and_then(|it| it.split('(').next()).unwrap_or_default();

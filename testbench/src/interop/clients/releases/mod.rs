@@ -17,6 +17,7 @@ use testbed::repository_root;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
+use zk_servers::find_java_17;
 
 use self::broker::{CREATE_CERTIFICATE, LoginBroker, SoftwareReader};
 pub(crate) use self::table::format_client_releases;
@@ -87,6 +88,7 @@ fn join_cell(parts: &[String], separator: &str) -> String {
 async fn prepare_program(row: &ClientRelease, cache: &Path) -> Result<PathBuf, Failure> {
     let what = format!("{} can't be prepared", row.describe());
     let mut script = Command::new(repository_root().join("testbench/client-releases/prepare.sh"));
+    script.env("JAVA_17", find_java_17().map_err(Failure::from_error)?);
     script.args([&row.client, &row.release, &row.source]).arg(cache).stdin(Stdio::null()).kill_on_drop(true);
     let output = script.output().await.map_err(failed(&what))?;
     if !output.status.success() {

@@ -136,7 +136,7 @@ mod tests {
     use bytes::BytesMut;
     use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
     use kafka_protocol::messages::{BrokerId, MetadataResponse, ResponseHeader, TopicName};
-    use kafka_protocol::protocol::{HeaderVersion as _, Message as _};
+    use kafka_protocol::protocol::Message as _;
 
     use super::*;
     use crate::convert::text;
