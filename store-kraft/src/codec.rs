@@ -151,6 +151,8 @@ impl<'de> Deserialize<'de> for ByteBlob {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use proptest::prelude::*;
 
@@ -177,15 +179,15 @@ mod tests {
     #[test]
     fn another_kind_format_version_or_length_is_refused() {
         let bytes = encode(ValueKind::Vote, &sample()).unwrap();
-        assert!(matches!(decode::<Sample>(ValueKind::Entry, &bytes), Err(CodecError::Header { .. })));
+        assert_matches!(decode::<Sample>(ValueKind::Entry, &bytes), Err(CodecError::Header { .. }));
         for at in 0..3 {
             let mut other = bytes.clone();
             other[at] += 1;
-            assert!(matches!(decode::<Sample>(ValueKind::Vote, &other), Err(CodecError::Header { .. })));
+            assert_matches!(decode::<Sample>(ValueKind::Vote, &other), Err(CodecError::Header { .. }));
         }
         let mut longer = bytes.clone();
         longer.push(0);
-        assert!(matches!(decode::<Sample>(ValueKind::Vote, &longer), Err(CodecError::Trailing(1))));
+        assert_matches!(decode::<Sample>(ValueKind::Vote, &longer), Err(CodecError::Trailing(1)));
         for cut in 0..bytes.len() {
             assert!(decode::<Sample>(ValueKind::Vote, &bytes[..cut]).is_err(), "cut at {cut}");
         }

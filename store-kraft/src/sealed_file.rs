@@ -50,6 +50,8 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path, kind: ValueKind) -> Result<
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -64,9 +66,9 @@ mod tests {
             let mut flipped = sound.clone();
             flipped[at] ^= 1;
             std::fs::write(&path, flipped).unwrap();
-            assert!(matches!(read::<u64>(&path, ValueKind::Vote), Err(LogError::Damage(_))), "byte {at}");
+            assert_matches!(read::<u64>(&path, ValueKind::Vote), Err(LogError::Damage(_)), "byte {at}");
             std::fs::write(&path, &sound[..at]).unwrap();
-            assert!(matches!(read::<u64>(&path, ValueKind::Vote), Err(LogError::Damage(_))), "cut at {at}");
+            assert_matches!(read::<u64>(&path, ValueKind::Vote), Err(LogError::Damage(_)), "cut at {at}");
         }
     }
 }

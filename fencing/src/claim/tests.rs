@@ -1,5 +1,7 @@
 //! One test for each row of the table, and for the boundaries between them.
 
+use std::assert_matches;
+
 use metadata_core::leadership::LogExtent;
 
 use super::*;
@@ -116,7 +118,7 @@ fn a_foreign_marker_is_named_before_the_holder_of_the_role() {
     for log in [log(), ExpectedContent::Nothing] {
         for holder in [controller(3001, Some(9)), controller(3000, Some(9)), controller(1, None), None] {
             let refusal = decide(facts(holder, Some(foreign.clone())), &log).unwrap_err();
-            assert!(matches!(refusal, ClaimRefusal::ForeignMarker { .. }), "{holder:?}: {refusal}");
+            assert_matches!(refusal, ClaimRefusal::ForeignMarker { .. }, "{holder:?}: {refusal}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! One test for each row of the table, and for the boundaries between them.
 
+use std::assert_matches;
+
 use metadata_core::id::{Offset, Position};
 use metadata_core::leadership::LogExtent;
 
@@ -222,7 +224,7 @@ fn a_controller_without_its_marker_goes_too() {
     let pre = log(ZkMigrationState::PreMigration);
     assert_eq!(brief(&zk, &pre), (RollbackStartState::ControllerLeft, Some(8), "controller", false));
     let zk = with(|zk| (zk.facts.marker, zk.facts.controller_epoch) = (None, None));
-    assert!(matches!(decide(&zk, &pre), Err(RollbackRefusal::NoControllerEpoch { .. })));
+    assert_matches!(decide(&zk, &pre), Err(RollbackRefusal::NoControllerEpoch { .. }));
 }
 
 #[test]

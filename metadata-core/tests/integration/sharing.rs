@@ -1,6 +1,7 @@
 //! What makes an image of a million partitions affordable: two images share what is equal, and their difference is
 //! found without looking at the rest. Counted, not timed.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -68,7 +69,7 @@ fn the_difference_of_two_images_is_what_changed() {
     let after = with_one_change(&before);
     let key = TopicPartition { topic_id: TOPIC, partition: PartitionId(PARTITIONS / 2) };
     let changed: Vec<_> = before.topics().partition_map().diff(after.topics().partition_map()).collect();
-    assert!(matches!(changed.as_slice(), [DiffItem::Update { new: (found, _), .. }] if **found == key), "{changed:?}");
+    assert_matches!(changed.as_slice(), [DiffItem::Update { new: (found, _), .. }] if **found == key, "{changed:?}");
 }
 
 /// A value that counts how often it is compared.

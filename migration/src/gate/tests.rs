@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -186,7 +187,7 @@ async fn a_phase_without_room_for_it_ends_the_wait() {
     let (answer, ()) = tokio::join!(gate.pass(WriteClass::Administrative, LONG), async {
         gate.update(in_phase(LogPhase::PreMigration));
     });
-    assert!(matches!(answer, Err(GateError::Refused { refusal: GateRefusal::Frozen, .. })), "{answer:?}");
+    assert_matches!(answer, Err(GateError::Refused { refusal: GateRefusal::Frozen, .. }));
     let gate = Gate::new(dual_writing(OVER), BUDGET);
     let (answer, ()) = tokio::join!(gate.pass(WriteClass::Administrative, LONG), async {
         gate.update(in_phase(LogPhase::PostMigration));
@@ -473,8 +474,9 @@ async fn a_followed_migration_closes_and_opens_the_gate() {
     // Nothing changes any more, but the lag in time keeps growing.
     sleep(Duration::from_secs(61)).await;
     let late = pass(0).await.unwrap_err();
-    assert!(
-        matches!(late, GateError::TimedOut { reason: WaitReason::OverBudget(StoreLag { records: 2, .. }), .. }),
+    assert_matches!(
+        late,
+        GateError::TimedOut { reason: WaitReason::OverBudget(StoreLag { records: 2, .. }), .. },
         "{late}"
     );
     let (passed, ()) = tokio::join!(pass(3600), async {

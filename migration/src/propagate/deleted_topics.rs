@@ -407,6 +407,8 @@ impl DeletedTopics {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use metadata_core::id::{Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord};
@@ -579,7 +581,7 @@ mod tests {
         let removals = ids().map(|(_, topic_id)| RemoveTopicRecord { topic_id, ..Default::default() }.into());
         let image = apply(&image, &removals.collect::<Vec<_>>(), 40);
         deleted.follow(&image, None);
-        assert!(matches!(deleted.check_name("t", &image), Err(TopicCreationError::TopicsUnknown { .. })));
+        assert_matches!(deleted.check_name("t", &image), Err(TopicCreationError::TopicsUnknown { .. }));
     }
 
     #[test]

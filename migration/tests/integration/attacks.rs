@@ -1,6 +1,7 @@
 //! Races with watches and requests: news between two steps, guards that were checked long ago, and ports that fail for
 //! good.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -272,7 +273,7 @@ async fn a_rollback_behind_a_finalization_is_refused_as_such() {
         tokio::task::yield_now().await;
     }
     cluster.calls.comparing.send_replace(true);
-    assert!(matches!(finalizing.await.expect("no panic"), Ok(FinalizationOutcome::Done(_))));
+    assert_matches!(finalizing.await.expect("no panic"), Ok(FinalizationOutcome::Done(_)));
     let refused = going_back.await.expect("no panic").expect_err("it is over");
     assert_eq!(refused.kind(), ErrorKind::Unsupported, "{refused}");
     end(handle, task).await;
@@ -288,7 +289,7 @@ async fn two_who_finalize_at_once_are_both_told_that_it_is_done() {
     let finalize = || handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false });
     let (one, other) = tokio::join!(finalize(), finalize());
     for answer in [one, other] {
-        assert!(matches!(answer, Ok(FinalizationOutcome::Done(_))), "{answer:?}");
+        assert_matches!(answer, Ok(FinalizationOutcome::Done(_)));
     }
     end(handle, task).await;
 }

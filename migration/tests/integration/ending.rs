@@ -1,6 +1,7 @@
 //! Starting and finishing a migration over the in-memory log and store: the controllers' flags, finalization, and what
 //! comes after it.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -208,7 +209,7 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
     cluster.change(2, 30).await;
     // A second request is not an error, and does nothing.
     let again = handle.finalize(FinalizeOptions::default()).await.expect("it is");
-    assert!(matches!(again, FinalizationOutcome::Done(_)), "{again:?}");
+    assert_matches!(again, FinalizationOutcome::Done(_));
     end(handle, task).await;
 
     // After a restart nothing happens either, whatever the settings are, even if ZooKeeper is gone for good.
@@ -222,7 +223,7 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.decision.is_some()).await;
         assert_eq!((status.state, status.reason), (DriverState::Inactive, None), "flag {flag}");
-        assert!(matches!(&*status.warnings, [one] if one.contains("finalized")), "{:?}", status.warnings);
+        assert_matches!(&*status.warnings, [one] if one.contains("finalized"), "{:?}", status.warnings);
         end(handle, task).await;
         cluster.log.resign();
     }
@@ -262,13 +263,13 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     cluster.calls.differing.store(1, Ordering::SeqCst);
     assert_eq!(handle.finalize(dry_run).await.expect("an answer"), asked);
     let asked = handle.finalize(dry_run).await.expect("an answer");
-    assert!(matches!(asked, FinalizationOutcome::Possible { .. }), "{asked:?}");
+    assert_matches!(asked, FinalizationOutcome::Possible { .. });
     cluster.change(3, 20).await;
     cluster.in_step(&handle).await;
     assert_eq!(cluster.log.image().zk_migration_state(), ZkMigrationState::Migration);
 
     let done = handle.finalize(despite_brokers).await.expect("an answer");
-    assert!(matches!(done, FinalizationOutcome::Done(_)), "{done:?}");
+    assert_matches!(done, FinalizationOutcome::Done(_));
     // Nothing would show when broker 4 leaves ZooKeeper, and it could never register in KRaft mode.
     let mut present = handle.watch_live_brokers();
     let is_forgotten =
@@ -295,7 +296,7 @@ async fn no_controller_is_listed_as_a_broker_after_the_finalization() {
     cluster.log.append(append).await.expect("it is appended");
     assert_eq!(cluster.log.image().cluster().listed_controllers().count(), 1);
     let done = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.expect("an answer");
-    assert!(matches!(done, FinalizationOutcome::Done(_)), "{done:?}");
+    assert_matches!(done, FinalizationOutcome::Done(_));
     assert_eq!(cluster.log.image().cluster().listed_controllers().count(), 0);
     end(handle, task).await;
 }
@@ -408,7 +409,7 @@ async fn a_new_cluster_without_the_flag_becomes_a_plain_one_and_asks_no_zookeepe
     cluster.log.elect(CONTROLLER);
     let status = reach(&handle, |status| status.decision == Some(DriverDecision::PlainKRaft)).await;
     assert_eq!((status.state, status.reason, status.log_state), (DriverState::Inactive, None, ZkMigrationState::None));
-    assert!(matches!(&*status.warnings, [one] if one.contains("created in KRaft mode")), "{:?}", status.warnings);
+    assert_matches!(&*status.warnings, [one] if one.contains("created in KRaft mode"), "{:?}", status.warnings);
     assert!(cluster.log.image().features().metadata_version().is_some(), "it was bootstrapped");
     end(handle, task).await;
     assert_eq!(cluster.calls.count("survey"), 0);

@@ -1,5 +1,6 @@
 //! A migration over the in-memory log and store: from an empty log to dual-write, through failures and restarts.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -212,7 +213,7 @@ async fn what_is_copied_is_read_after_the_claim() {
     let claimed = journal.iter().position(|call| *call == "claimed").expect("a claim");
     // The rehearsal comes first, and nothing of it is kept.
     let loads: Vec<_> = journal.iter().enumerate().filter(|(_, call)| **call == "load").map(|(at, _)| at).collect();
-    assert!(matches!(loads.as_slice(), [look, copy] if *look < claimed && claimed < *copy), "{journal:?}");
+    assert_matches!(loads.as_slice(), [look, copy] if *look < claimed && claimed < *copy, "{journal:?}");
     end(handle, task).await;
 }
 

@@ -430,6 +430,8 @@ impl Drop for ConnectionGuard<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::message::ProtocolRange;
     use super::*;
 
@@ -523,11 +525,11 @@ mod tests {
         assert!(four.check_caller(&HandshakeRequest { from: stranger, to: 4 }).await.is_err());
 
         let found = four.introduction();
-        assert!(matches!(one.check_responder(NodeId(4), &found).await, Err(PeerRefusal::NoMember(_))));
+        assert_matches!(one.check_responder(NodeId(4), &found).await, Err(PeerRefusal::NoMember(_)));
         one.invite(NodeId(4));
         one.check_responder(NodeId(4), &found).await.unwrap();
         one.uninvite(NodeId(4));
-        assert!(matches!(one.check_responder(NodeId(4), &found).await, Err(PeerRefusal::NoMember(_))));
+        assert_matches!(one.check_responder(NodeId(4), &found).await, Err(PeerRefusal::NoMember(_)));
     }
 
     #[tokio::test]
@@ -540,17 +542,14 @@ mod tests {
         let one = roster(dirs[0].path(), 1);
         let mut made_anew = two.introduction();
         made_anew.directory_id = Some([9; 16]);
-        assert!(matches!(one.check_responder(NodeId(2), &made_anew).await, Err(PeerRefusal::Directory { .. })));
+        assert_matches!(one.check_responder(NodeId(2), &made_anew).await, Err(PeerRefusal::Directory { .. }));
 
         // Remove it, and add it with the new directory.
         let mut added = named(&[1, 2, 3]);
         added.get_mut(&NodeId(2)).unwrap().directory_id = Some(DirectoryId(Uuid::from_bytes([9; 16])));
         one.set_members(&added, NAME);
         one.check_responder(NodeId(2), &made_anew).await.unwrap();
-        assert!(matches!(
-            one.check_responder(NodeId(2), &two.introduction()).await,
-            Err(PeerRefusal::Directory { .. })
-        ));
+        assert_matches!(one.check_responder(NodeId(2), &two.introduction()).await, Err(PeerRefusal::Directory { .. }));
     }
 
     #[tokio::test]
@@ -580,7 +579,7 @@ mod tests {
         one.check_caller(&hello(&two)).await.unwrap();
         two.check_caller(&HandshakeRequest { from: one.introduction(), to: 2 }).await.unwrap();
         two.set_members(&other, Some(DirectoryId(Uuid::from_u64_pair(6, 6))));
-        assert!(matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Log { .. })));
+        assert_matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Log { .. }));
     }
 
     #[tokio::test]
@@ -592,7 +591,7 @@ mod tests {
         let two = roster(dirs[1].path(), 2);
         std::fs::remove_dir(&gone).unwrap();
         for _ in 0..2 {
-            assert!(matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Disk(_))));
+            assert_matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Disk(_)));
         }
         std::fs::create_dir(&gone).unwrap();
         one.check_caller(&hello(&two)).await.unwrap();
@@ -600,7 +599,7 @@ mod tests {
         let mut made_anew = two.introduction();
         made_anew.directory_id = Some([9; 16]);
         let one = roster(&gone, 1);
-        assert!(matches!(one.check_responder(NodeId(2), &made_anew).await, Err(PeerRefusal::Directory { .. })));
+        assert_matches!(one.check_responder(NodeId(2), &made_anew).await, Err(PeerRefusal::Directory { .. }));
     }
 
     /// The last report of a dead voter that it reaches ZooKeeper must not make a leader resign in its favour.
@@ -639,10 +638,7 @@ mod tests {
 
         one.check_caller(&hello(&two)).await.unwrap();
         let connection = one.track_connection(NodeId(2), 1);
-        assert!(
-            matches!(one.check_caller(&successor).await, Err(PeerRefusal::DuplicateId(NodeId(2)))),
-            "both are alive"
-        );
+        assert_matches!(one.check_caller(&successor).await, Err(PeerRefusal::DuplicateId(NodeId(2))), "both are alive");
         tokio::time::advance(ALIVE_FOR).await;
         one.check_caller(&successor).await.unwrap();
         assert!(!one.note_contact(NodeId(2), 1), "the one that slept wakes up");

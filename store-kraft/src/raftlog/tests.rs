@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -109,7 +110,7 @@ fn entries_are_found_again() {
         let expected = entry(1, index);
         assert_eq!(format!("{:?}", read.payload), format!("{:?}", expected.payload));
     }
-    assert!(matches!(log.table.read(13), Err(EntryError::Missing(13))));
+    assert_matches!(log.table.read(13), Err(EntryError::Missing(13)));
 }
 
 #[test]
@@ -290,7 +291,7 @@ fn purging_removes_the_start_and_survives_a_restart() {
         for log in [&log, &open(dir.path())] {
             assert_eq!(log.indexes(), (upto + 1..13).collect::<Vec<_>>(), "up to {upto}");
             assert_eq!(log.table.ends(), (Some(log_id(1, upto)), Some(log_id(1, 12))));
-            assert!(matches!(log.table.read(upto + 1), Ok(_) | Err(EntryError::Missing(13))));
+            assert_matches!(log.table.read(upto + 1), Ok(_) | Err(EntryError::Missing(13)));
         }
         log.append(vec![entry(2, 13)]);
         assert_eq!(open(dir.path()).table.ends().1, Some(log_id(2, 13)));
@@ -335,9 +336,9 @@ fn a_hole_is_never_written() {
     let dir = written();
     let mut log = open(dir.path());
     let error = log.files.append(&log.table, &[entry(1, 14)]).unwrap_err();
-    assert!(matches!(error, RaftLogWriteError::Gap { found: 14, expected: 13 }));
+    assert_matches!(error, RaftLogWriteError::Gap { found: 14, expected: 13 });
     let error = log.files.append(&log.table, &[entry(1, 13), entry(1, 15)]).unwrap_err();
-    assert!(matches!(error, RaftLogWriteError::Gap { found: 15, expected: 14 }));
+    assert_matches!(error, RaftLogWriteError::Gap { found: 15, expected: 14 });
 }
 
 #[test]
@@ -426,7 +427,7 @@ fn memberships_come_back() {
     let mut log = open(dir.path());
     log.append(vec![RaftEntry { log_id: log_id(0, 0), payload: RaftPayload::Membership(membership.clone()) }]);
     let read = open(dir.path()).table.read(0).unwrap();
-    assert!(matches!(read.payload, RaftPayload::Membership(read) if read == membership));
+    assert_matches!(read.payload, RaftPayload::Membership(read) if read == membership);
 }
 
 /// openraft purges the log while a received snapshot is still being installed.

@@ -1,5 +1,6 @@
 //! ZooKeeper has had another history than the log: a broker was the controller, or it was restored from a backup.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use metadata_core::error::ErrorKind;
@@ -87,7 +88,7 @@ async fn controller_cannot_be_deleted_by_itself_until_the_migration_is_finalized
         let delete = || zookeeper.foreign(vec![ZkOp::delete(CONTROLLER, None)]);
         // The same leader again, then the next one; then the same after the child was removed by hand.
         for (epoch, is_removed) in [(1, false), (2, false), (2, true), (3, true)] {
-            assert!(matches!(delete(), Err(ZkError::Definite { code: ZkCode::NotEmpty, .. })), "before epoch {epoch}");
+            assert_matches!(delete(), Err(ZkError::Definite { code: ZkCode::NotEmpty, .. }), "before epoch {epoch}");
             if is_removed {
                 zookeeper.foreign(vec![ZkOp::delete(CONTROLLER_GUARD, None)]).expect("by hand");
             }

@@ -1,5 +1,7 @@
 //! Claims whose answer is lost, claims after manual changes, and writes by controllers that a claim has deposed.
 
+use std::assert_matches;
+
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs, ZkVersion};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
@@ -106,10 +108,8 @@ async fn what_a_deposed_zookeeper_controller_had_on_its_way_fails_after_the_clai
     store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("the claim");
     zookeeper.release(session);
     let error = late.await.expect_err("it was deposed");
-    assert!(
-        matches!(&error, ZkError::Definite { code: ZkCode::BadVersion, path, .. } if path == "/controller_epoch"),
-        "{error}"
-    );
+    assert_matches!(&error, ZkError::Definite { code: ZkCode::BadVersion, path, .. } if path == "/controller_epoch",
+        "{error}");
     assert!(!zookeeper.dump().contains_key("/brokers/topics/late"));
 }
 
@@ -248,7 +248,7 @@ async fn a_controller_znode_that_is_deleted_by_hand_lets_only_brokers_in() {
     let before = zookeeper.dump();
     let error = writer.submit(story.batches[1].clone()).await.expect_err("a broker governs");
     assert_eq!(error.outcome(), WriteOutcome::NotApplied, "{error}");
-    assert!(matches!(error.kind(), ErrorKind::ControllerFenced | ErrorKind::GovernedElsewhere), "{error}");
+    assert_matches!(error.kind(), ErrorKind::ControllerFenced | ErrorKind::GovernedElsewhere, "{error}");
     assert_eq!(zookeeper.dump(), before);
     assert_eq!(refused(&zookeeper, &store, 2, &story.log()).await.kind(), ErrorKind::GovernedElsewhere);
 }

@@ -23,7 +23,7 @@ pub(super) fn parse(stdout: &str, if_ignored: &TestResult) -> LibtestOutput {
         if matches!(line, "successes:" | "failures:") || line.starts_with("test result: ") {
             heading = line;
             shown_test = None;
-        } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" ----")) {
+        } else if let Some(name) = line.strip_circumfix("---- ", " ----") {
             shown_test = Some(name.trim_end_matches(" stdout"));
         } else if let Some(name) = shown_test {
             if let Some(TestResult::Failed(output)) = printed.ended.get_mut(name) {

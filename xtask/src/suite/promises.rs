@@ -187,6 +187,8 @@ fn find_nearest_name<'a>(wanted: &str, names: impl Iterator<Item = &'a String>) 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::repository_root;
 
@@ -261,10 +263,8 @@ mod tests {
         for (changed, line, reason) in table {
             let text = document(|id, right| if id == changed { line.map(str::to_owned) } else { Some(right) });
             let failed = failed(&text, &ran(TestResult::Passed));
-            assert!(
-                matches!(failed.as_slice(), [(id, why)] if id == changed && why.contains(reason)),
-                "{line:?}: {failed:?}"
-            );
+            assert_matches!(failed.as_slice(), [(id, why)] if id == changed && why.contains(reason),
+                "{line:?}: {failed:?}");
         }
     }
 
@@ -272,7 +272,7 @@ mod tests {
     fn what_is_in_no_list_fails() {
         let text = format!("{}\n| S83 | It holds. | `{PROOF}` |", document(|_, line| Some(line)));
         let failed = failed(&text, &ran(TestResult::Passed));
-        assert!(matches!(failed.as_slice(), [(id, why)] if id == "S83" && why.contains("not one of")), "{failed:?}");
+        assert_matches!(failed.as_slice(), [(id, why)] if id == "S83" && why.contains("not one of"), "{failed:?}");
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 #![cfg(test)]
 
+use std::assert_matches;
+
 use data_directory::hand_over::*;
 use decisions::authorize::AclAuthorizer;
 use kafka_config::Properties;
@@ -90,7 +92,7 @@ fn what_stands_in_the_way_is_told_with_what_to_do() {
     ];
     for (record, release, expected) in rows {
         let HandOverAssessment { blockers, .. } = judged(&image(vec![record]), release);
-        assert!(matches!(&blockers[..], [one] if one.contains(expected)), "{expected}: {blockers:?}");
+        assert_matches!(&blockers[..], [one] if one.contains(expected), "{expected}: {blockers:?}");
     }
     // Kafka 3.9 accepts it.
     assert_eq!(judged(&image(vec![small]), "3.9"), HandOverAssessment::default());
@@ -139,10 +141,8 @@ fn controllers_that_do_not_know_all_others_do_not_take_over() {
         authorizer: None,
     };
     let HandOverAssessment { blockers, .. } = assess_hand_over(&standing);
-    assert!(
-        matches!(&blockers[..], [one] if one.contains("the voters 3000, but the quorum has 3000, 3001")),
-        "{blockers:?}"
-    );
+    assert_matches!(&blockers[..], [one] if one.contains("the voters 3000, but the quorum has 3000, 3001"),
+        "{blockers:?}");
 }
 
 /// Kafka's controllers would find no leader, and every broker would wait for one.

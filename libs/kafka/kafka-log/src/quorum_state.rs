@@ -178,6 +178,8 @@ impl FoundQuorumState {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -193,7 +195,7 @@ mod tests {
             assert_eq!(QuorumState::read_epoch(&path).unwrap(), Some(KRaftLeaderEpoch(6)));
         }
         std::fs::write(&path, "{}").unwrap();
-        assert!(matches!(QuorumState::read_epoch(&path), Err(LogError::Damage(_))));
+        assert_matches!(QuorumState::read_epoch(&path), Err(LogError::Damage(_)));
     }
 
     #[test]

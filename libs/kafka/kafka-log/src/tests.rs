@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -325,10 +326,7 @@ fn a_snapshot_with_a_transaction_in_it_is_refused() {
         }
         writer.finish().unwrap();
         let loaded = SnapshotReader::open(&dir.path().join(id.file_name())).unwrap().load(id.position());
-        assert!(
-            matches!(&loaded, Err(LogError::Damage(damage)) if damage.reason.contains("a transaction has no place here")),
-            "{loaded:?}"
-        );
+        assert_matches!(&loaded, Err(LogError::Damage(damage)) if damage.reason.contains("a transaction has no place here"));
     }
 }
 
@@ -341,7 +339,7 @@ fn a_snapshot_that_is_cut_or_flipped_anywhere_is_refused() {
     let load = || SnapshotReader::open(&path).and_then(|reader| reader.load(id.position()));
     for cut in 0..sound.len() {
         fs::write(&path, &sound[..cut]).unwrap();
-        assert!(matches!(load(), Err(LogError::Damage(_))), "cut at {cut}");
+        assert_matches!(load(), Err(LogError::Damage(_)), "cut at {cut}");
     }
     for at in 0..sound.len() {
         let mut flipped = sound.clone();
@@ -353,7 +351,7 @@ fn a_snapshot_that_is_cut_or_flipped_anywhere_is_refused() {
     let mut longer = sound.clone();
     longer.extend(batch(100, 3, 1));
     fs::write(&path, longer).unwrap();
-    assert!(matches!(load(), Err(LogError::Damage(damage)) if damage.reason.contains("follows the footer")));
+    assert_matches!(load(), Err(LogError::Damage(damage)) if damage.reason.contains("follows the footer"));
 }
 
 /// Whether the byte belongs to the epoch field of one of the file's batches.
@@ -395,7 +393,7 @@ fn a_dump_shows_every_record_and_goes_on_after_damage() {
             match item {
                 DumpItem::Batch(batch) => {
                     for record in batch.records {
-                        assert!(matches!(record.content, Ok(RecordContent::Metadata(_))));
+                        assert_matches!(record.content, Ok(RecordContent::Metadata(_)));
                         offsets.push(record.offset.0);
                     }
                 }

@@ -111,6 +111,8 @@ fn classify_read_error(error: io::Error) -> FrameError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const IDLE: Duration = Duration::from_secs(600);
@@ -131,10 +133,10 @@ mod tests {
         assert!(read(&[0, 0, 0, 0]).await.unwrap().unwrap().is_empty());
         assert!(read(&[]).await.unwrap().is_none());
         for half in [&[0][..], &[0, 0, 0], &[0, 0, 0, 2], &[0, 0, 0, 2, 7]] {
-            assert!(matches!(read(half).await, Err(FrameError::Truncated)), "{half:?}");
+            assert_matches!(read(half).await, Err(FrameError::Truncated), "{half:?}");
         }
         for long in [[0xff; 4], [0x7f, 0xff, 0xff, 0xff], [0, 0x20, 0, 1], *b"GET "] {
-            assert!(matches!(read(&long).await, Err(FrameError::Length(_))), "{long:?}");
+            assert_matches!(read(&long).await, Err(FrameError::Length(_)), "{long:?}");
         }
         let long = [&(REQUEST_BYTES_MAX as i32).to_be_bytes()[..], &vec![5; REQUEST_BYTES_MAX]].concat();
         assert_eq!(read(&long).await.unwrap().unwrap().len(), REQUEST_BYTES_MAX);
@@ -143,10 +145,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn who_says_nothing_or_stops_midway_is_not_waited_for_for_ever() {
         let (mut ours, theirs) = tokio::io::duplex(64);
-        assert!(matches!(next_frame(&mut ours, IDLE).await, Err(FrameError::Idle(_))));
+        assert_matches!(next_frame(&mut ours, IDLE).await, Err(FrameError::Idle(_)));
         drop(theirs);
         let (mut ours, mut theirs) = tokio::io::duplex(64);
         tokio::io::AsyncWriteExt::write_all(&mut theirs, &[0, 0, 0, 9, 1]).await.unwrap();
-        assert!(matches!(next_frame(&mut ours, IDLE).await, Err(FrameError::Slow)));
+        assert_matches!(next_frame(&mut ours, IDLE).await, Err(FrameError::Slow));
     }
 }

@@ -60,7 +60,7 @@ enum ExporterBinding {
 impl ExporterBinding {
     /// `None` if the text is neither an address nor a name.
     fn parse(host: &str) -> Option<Self> {
-        let address = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
+        let address = host.strip_circumfix('[', ']').unwrap_or(host);
         match address.parse::<IpAddr>() {
             Ok(address) if address.is_unspecified() => Some(Self::Any),
             Ok(address) if address.is_loopback() => Some(Self::Loopback(address)),

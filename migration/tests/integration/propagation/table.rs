@@ -1,5 +1,6 @@
 //! Each trigger, with exactly what is sent for it.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use broker_registry::watched_incarnation;
@@ -490,7 +491,7 @@ fn every_request_says_who_speaks_and_to_which_registration() {
     // A registration without an epoch: Kafka's -1, which no broker checks.
     let unknown = apply(&MetadataImage::empty(), &[registration(1, -1, true, false)]);
     let orders = plan(&mut MetadataPropagator::new(speaker, "PLAINTEXT"), &unknown);
-    assert!(matches!(&orders[..], [ChannelOrder::Open(receiver), ChannelOrder::Send(..)] if receiver.epoch.is_none()));
+    assert_matches!(&orders[..], [ChannelOrder::Open(receiver), ChannelOrder::Send(..)] if receiver.epoch.is_none());
 }
 
 /// A broker without migration settings does not know the quorum: its controller is one of the brokers, as before.
@@ -650,7 +651,7 @@ fn a_leader_without_the_brokers_listener_is_told_without_an_address() {
     let told = plan(&mut propagator, &start());
     let leads: Vec<_> = lines(&told).into_iter().filter(|line| line.contains("lead FULL")).collect();
     assert!(leads.iter().all(|line| line.contains("lead FULL at ;") || line.ends_with("at ")), "{leads:?}");
-    assert!(matches!(&told[0], ChannelOrder::Open(receiver) if receiver.endpoint.is_none()));
+    assert_matches!(&told[0], ChannelOrder::Open(receiver) if receiver.endpoint.is_none());
 }
 
 #[test]

@@ -92,6 +92,8 @@ impl SeedOptions {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -112,7 +114,7 @@ mod tests {
             assert_eq!(options.check(), Err(BadOptions::ReplicationFactor { replication_factor, brokers: 6 }));
         }
         assert_eq!(check(|o| o.partitions_per_topic = 30_000), Ok(()));
-        assert!(matches!(check(|o| o.partitions_per_topic = 30_001), Err(BadOptions::TopicTooLarge { .. })));
-        assert!(matches!(check(|o| o.partitions_per_topic = u32::MAX), Err(BadOptions::TopicTooLarge { .. })));
+        assert_matches!(check(|o| o.partitions_per_topic = 30_001), Err(BadOptions::TopicTooLarge { .. }));
+        assert_matches!(check(|o| o.partitions_per_topic = u32::MAX), Err(BadOptions::TopicTooLarge { .. }));
     }
 }

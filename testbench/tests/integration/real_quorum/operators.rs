@@ -1,5 +1,6 @@
 //! What operators do with a quorum: mismatched flags, adding and removing voters.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use control_protocol::ControlRequest;
@@ -38,8 +39,9 @@ async fn the_migration_begins_when_all_voters_have_the_flag_and_the_same_zookeep
     assert!(IDS.iter().any(|other| *other != id && reason.contains(&other.to_string())), "{reason}");
     for id in IDS {
         let status = trio.of(id).read_status().await;
-        assert!(
-            matches!(status.migration_state, ZkMigrationState::None | ZkMigrationState::PreMigration),
+        assert_matches!(
+            status.migration_state,
+            ZkMigrationState::None | ZkMigrationState::PreMigration,
             "nothing is copied"
         );
     }

@@ -264,6 +264,8 @@ async fn check_idempotent_write(link: &mut BrokerLink, controller_id: NodeId) ->
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::{Bytes, BytesMut};
     use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
     use kafka_protocol::messages::{
@@ -339,7 +341,7 @@ mod tests {
     async fn a_broker_that_cannot_be_asked_is_told_apart_from_one_that_fails_a_check() {
         let nowhere = RequestReceiver { endpoint: None, ..broker(DescribeConfigsResult::default()).await };
         let results = TcpBrokerChannel::new(ChannelSecurity::default()).probe(&[nowhere], NodeId(3000)).await;
-        assert!(matches!(results[&NodeId(1)], ProbeResult::Unreachable(_)), "{results:?}");
+        assert_matches!(results[&NodeId(1)], ProbeResult::Unreachable(_), "{results:?}");
     }
 
     #[tokio::test]

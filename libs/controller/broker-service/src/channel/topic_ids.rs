@@ -306,6 +306,8 @@ pub(super) fn describe_id_conflicts(answer: &LeaderAndIsrResponse, request: &Lea
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
     use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
     use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -391,10 +393,10 @@ mod tests {
             assert!(parts.iter().all(|part| named.contains(part)), "{codes:?}: {named}");
         }
         let refused = TopicIdMismatches::default().record_response(&answer(&[(1, [0, 29])])).unwrap_err();
-        assert!(matches!(&refused, ChannelError::Refused(reason) if reason.contains("ClusterAction")), "{refused:?}");
+        assert_matches!(&refused, ChannelError::Refused(reason) if reason.contains("ClusterAction"));
         let failed =
             TopicIdMismatches::default().record_response(&FetchResponse::default().with_error_code(42)).unwrap_err();
-        assert!(matches!(failed, ChannelError::Transient(_)));
+        assert_matches!(failed, ChannelError::Transient(_));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Comparisons while brokers in ZooKeeper mode write, with an in-memory ZooKeeper and log. The brokers write at the worst
 //! moment: after the log has taken over their changes, and before ZooKeeper is compared.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -244,5 +245,5 @@ async fn a_change_in_flight_prevents_the_finalization_until_the_log_has_it() {
     let blocker = FinalizationBlocker::Divergent { znodes: 1, first: vec![TOPIC_CONFIG.to_owned()] };
     assert_eq!(cluster.migration.finalize(options).await.unwrap(), FinalizationOutcome::Refused(vec![blocker]));
     let second = cluster.migration.finalize(options).await.unwrap();
-    assert!(matches!(second, FinalizationOutcome::Done(_)), "{second:?}");
+    assert_matches!(second, FinalizationOutcome::Done(_));
 }

@@ -77,7 +77,7 @@ impl EndOffsetFiles {
 
 fn read_all(folder: &std::path::Path) -> EndOffsetsByBroker {
     let read = |entry: fs::DirEntry| {
-        let id = entry.file_name().to_str()?.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()?;
+        let id = entry.file_name().to_str()?.strip_circumfix(PREFIX, SUFFIX)?.parse().ok()?;
         Some((NodeId(id), EndOffsets::from_json(&fs::read(entry.path()).ok()?)?))
     };
     fs::read_dir(folder).into_iter().flatten().flatten().filter_map(read).collect()

@@ -21,7 +21,7 @@ fn configs(pairs: &str) -> BTreeMap<String, String> {
 
 /// Removes the quotation marks of the table and resolves its escapes.
 fn unquoted(text: &str) -> String {
-    let inside = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).expect(text);
+    let inside = text.strip_circumfix('"', '"').expect(text);
     inside.replace("\\t", "\t").replace("\\n", "\n")
 }
 

@@ -154,7 +154,7 @@ fn number(value: &ParsedValue<'_>) -> Option<f64> {
 
 /// Parses `[1,...,9]`, `[1,...]` or `[...,9]` into the lower and the upper bound.
 fn parse_range(text: &str) -> Option<(Option<f64>, Option<f64>)> {
-    let inside = text.strip_prefix('[')?.strip_suffix(']')?;
+    let inside = text.strip_circumfix('[', ']')?;
     let (min, max) = inside.split_once("...")?;
     let bound = |text: &str| if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) };
     Some((bound(min.trim_end_matches(','))?, bound(max.trim_start_matches(','))?))
@@ -162,7 +162,7 @@ fn parse_range(text: &str) -> Option<(Option<f64>, Option<f64>)> {
 
 /// Parses a list such as `[a, b]`.
 fn parse_list(text: &'static str) -> Option<Vec<&'static str>> {
-    let inside = text.strip_prefix('[')?.strip_suffix(']')?;
+    let inside = text.strip_circumfix('[', ']')?;
     Some(inside.split(", ").collect())
 }
 

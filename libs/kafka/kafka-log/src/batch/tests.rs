@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::record::{
     ControlRecord, KRaftVersionRange, KRaftVersionRecord, LeaderChangeMessage, LeaderChangeVoter, QuorumVoter,
@@ -230,7 +232,7 @@ fn a_batch_holds_eight_mebibytes_and_no_more() {
     let mut builder = BatchBuilder::data(TIME);
     // Header, four bytes for the length, five for fields, four for the value's length, one for the headers.
     let largest = BATCH_BYTES_MAX - HEADER_LEN - 4 - 3 - 1 - 4 - 1;
-    assert!(matches!(builder.push(&vec![7; largest + 1]), Err(BatchFull::Bytes(_))));
+    assert_matches!(builder.push(&vec![7; largest + 1]), Err(BatchFull::Bytes(_)));
     assert!(builder.is_empty(), "a refused record leaves the batch as it was");
     builder.push(&vec![7; largest]).unwrap();
     let bytes = builder.finish(Offset(0), KRaftLeaderEpoch(1));

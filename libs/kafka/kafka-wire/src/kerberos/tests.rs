@@ -1,5 +1,6 @@
 //! Logins with tickets that are made here, as a KDC or an attacker would make them.
 
+use std::assert_matches;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use proptest::prelude::*;
@@ -258,9 +259,7 @@ fn a_service_finds_out_whether_it_can_open_its_own_tickets() {
     let acceptor = TicketAcceptor::new(&service).unwrap();
     assert_eq!(acceptor.check_decryptable(&session().ticket), Ok(()));
     write_keytab(&service, &[("kafka/one.a.com", 9)]);
-    assert!(
-        matches!(acceptor.check_decryptable(&session().ticket), Err(ChannelError::Refused(why)) if why.contains("key version 1"))
-    );
+    assert_matches!(acceptor.check_decryptable(&session().ticket), Err(ChannelError::Refused(why)) if why.contains("key version 1"));
     assert!(service.try_own_ticket().unwrap_err().to_string().contains("names no KDC"), "without a KDC it is unknown");
 }
 

@@ -294,6 +294,8 @@ fn read_tls_settings(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, C
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const SCRAM: &str = "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n  \
@@ -330,9 +332,7 @@ mod tests {
         assert!(!format!("{read:?}").contains("hunter2"));
 
         let plain = settings(&format!("sasl.mechanism=PLAIN\n{PLAIN}")).unwrap();
-        assert!(
-            matches!(plain, ClientSettings { sasl: Some(SaslSettings::Password(it)), tls: None, .. } if it.mechanism == SaslMechanism::Plain)
-        );
+        assert_matches!(plain, ClientSettings { sasl: Some(SaslSettings::Password(it)), tls: None, .. } if it.mechanism == SaslMechanism::Plain);
         let kerberos = settings(&format!("{KERBEROS}{SERVICE_NAME}=kafka")).unwrap();
         let login = KeytabLogin { principal: "a@B".into(), keytab: "/k".into(), krb5_conf: None };
         assert_eq!(kerberos.sasl, Some(SaslSettings::Kerberos { login, service: "kafka".into() }));

@@ -62,8 +62,7 @@ fn read_listener_login(config: &str, file: &Properties) -> Result<KeytabLogin, C
 /// The listeners for which a file has a keytab, by name in upper case.
 pub fn kerberos_listeners(file: &Properties) -> BTreeMap<String, KerberosService> {
     let mut all = BTreeMap::new();
-    let listeners =
-        file.keys().filter_map(|key| key.strip_prefix("listener.name.")?.strip_suffix(".gssapi.sasl.jaas.config"));
+    let listeners = file.keys().filter_map(|key| key.strip_circumfix("listener.name.", ".gssapi.sasl.jaas.config"));
     for listener in listeners {
         // Errors are ignored, because a broker's file may have unusable login modules for listeners that the
         // controllers lack.

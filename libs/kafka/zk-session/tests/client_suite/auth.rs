@@ -1,5 +1,7 @@
 //! SASL authentication to real servers. Digest authentication is in the conformance suite.
 
+use std::assert_matches;
+
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
 use zk_session::real::ZooKeeperConnector;
@@ -53,7 +55,7 @@ fn wrong_credentials_are_refused_with_the_reason() {
         let server = sasl_server(&[]).await;
         for (user, password) in [("kafka", "not-the-password"), ("nobody", "any-password")] {
             let error = as_user(&server, user, password).connect().await.map(|_| ()).unwrap_err();
-            assert!(matches!(error, ConnectError::AuthFailed { .. }), "{error:?}");
+            assert_matches!(error, ConnectError::AuthFailed { .. });
             assert!(error.to_string().contains("refused the credentials"), "{error}");
             assert!(!format!("{error} {error:?}").contains(password), "a password in an error: {error:?}");
         }
@@ -65,7 +67,7 @@ fn a_server_that_demands_sasl_refuses_those_without() {
     run(async {
         let server = sasl_server(&["enforce.auth.enabled=true", "enforce.auth.schemes=sasl"]).await;
         let error = ZooKeeperConnector::new(config(&server.address())).connect().await.map(|_| ()).unwrap_err();
-        assert!(matches!(error, ConnectError::AuthFailed { .. }), "{error:?}");
+        assert_matches!(error, ConnectError::AuthFailed { .. });
         connect(&as_user(&server, "kafka", "kafka \"secret\"\\")).await.exists("/").await.unwrap();
     });
 }

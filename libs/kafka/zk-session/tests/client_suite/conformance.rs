@@ -204,6 +204,8 @@ async fn create_sequential(session: &dyn ZkSession, path: &str) -> String {
 }
 
 mod cases {
+    use std::assert_matches;
+
     use super::*;
 
     pub(super) async fn versions_count_set_datas(f: Fixture) {
@@ -276,7 +278,7 @@ mod cases {
             .await
             .unwrap();
         assert_eq!(results.len(), 7);
-        assert!(matches!(&results[2], OpResult::SetData { stat } if stat.version == v(1)));
+        assert_matches!(&results[2], OpResult::SetData { stat } if stat.version == v(1));
         assert_eq!((&results[3], &results[5]), (&OpResult::Check, &OpResult::Delete));
         assert_eq!(version(&*s, "/a/b").await, 0);
         let stats = (s.exists("/a").await.unwrap().unwrap(), s.exists("/a/b").await.unwrap().unwrap());
@@ -648,7 +650,7 @@ mod cases {
             let read = |path: &str| ZkRead::Data(path.to_owned());
             let outcomes = stranger.multi_read(vec![read("/secret"), read("/readable")]).await.unwrap();
             assert_eq!(outcomes[0], ReadOutcome::Failed(ZkCode::NoAuth));
-            assert!(matches!(&outcomes[1], ReadOutcome::Data(_)));
+            assert_matches!(&outcomes[1], ReadOutcome::Data(_));
             for (op, path) in [
                 (ZkOp::set_data("/readable", "y", v(9)), "/readable"),
                 (ZkOp::check("/secret", v(9)), "/secret"),

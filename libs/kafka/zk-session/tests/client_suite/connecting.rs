@@ -1,5 +1,6 @@
 //! Failures to open a session: every reason has a text that an operator can act on.
 
+use std::assert_matches;
 use std::net::TcpListener;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ fn a_server_that_is_down_is_named_with_the_reason() {
     run(async {
         let address = format!("127.0.0.1:{},localhost:{}/kafka", closed_port(), closed_port());
         let error = refusal(impatient(&address)).await;
-        assert!(matches!(error, ConnectError::Unreachable { .. }));
+        assert_matches!(error, ConnectError::Unreachable { .. });
         let text = error.to_string();
         assert!(text.starts_with(&format!("no ZooKeeper session with {address} within 500 ms: ")), "{text}");
         assert_eq!(text.matches("refuses connections").count(), 2, "{text}");
@@ -112,7 +113,7 @@ fn tls_files_that_cannot_be_read_or_a_build_without_tls_are_configuration_errors
     run(async {
         let tls = TlsFiles { truststore: "/no/such/file.pem".into(), keystore: None };
         let error = refusal(ZkClientConfig { tls: Some(tls), ..impatient("127.0.0.1:1") }).await;
-        assert!(matches!(error, ConnectError::Config(_)), "{error:?}");
+        assert_matches!(error, ConnectError::Config(_));
         let expected = if cfg!(feature = "tls") { "/no/such/file.pem can't be read" } else { "its feature \"tls\"" };
         assert!(error.to_string().contains(expected), "{error}");
     });

@@ -1,5 +1,6 @@
 //! Features that only the in-memory ZooKeeper has: requests that stay in the server's queue, and sessions that linger.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -139,7 +140,7 @@ fn an_unreachable_server_refuses_sessions_old_and_new() {
         zookeeper.set_reachable(false);
         assert_eq!(s.resume().await.map(|_| ()).unwrap_err().cause(), Some(UnknownCause::ConnectionLost));
         let refused = zookeeper.connector().connect().await.map(|_| ());
-        assert!(matches!(refused, Err(ConnectError::Unreachable { .. })));
+        assert_matches!(refused, Err(ConnectError::Unreachable { .. }));
         zookeeper.set_reachable(true);
         s.resume().await.unwrap();
     });

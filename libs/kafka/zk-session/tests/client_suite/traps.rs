@@ -1,5 +1,6 @@
 //! The four traps of the underlying crate, each shown with the crate itself and then with our session.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -129,7 +130,7 @@ fn the_crates_errors_after_a_loss_are_never_definite() {
         let client = raw(&proxy.address(), SESSION_TIMEOUT).await;
         proxy.fail(RequestFilter::Any, 0, ProxyFault::LoseReply);
         let error = client.create(&lost, b"", &OPEN).await.unwrap_err();
-        assert!(matches!(error, zk::Error::ConnectionLoss | zk::Error::Custom(_)), "{error:?}");
+        assert_matches!(error, zk::Error::ConnectionLoss | zk::Error::Custom(_));
         reaches(&client, zk::SessionState::SyncConnected).await;
         assert!(client.check_stat(&lost).await.unwrap().is_some(), "it had been applied");
         client.delete(&lost, None).await.unwrap();

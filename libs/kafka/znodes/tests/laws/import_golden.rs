@@ -1,6 +1,8 @@
 //! Our decoders read what Kafka 3.9.1 really writes, and our encoders write the same. The files are captures, see
 //! `testdata/README.md`.
 
+use std::assert_matches;
+
 use metadata_core::image::LeaderRecoveryState;
 use serde_json::Value;
 use znodes::znode::acl::AclZnode;
@@ -143,7 +145,7 @@ fn quotas_of_client_ids_and_addresses_are_read() {
         (path::ip("<default>"), "connection_creation_rate", "100"),
     ];
     for (place, key, value) in cases {
-        assert!(matches!(ZnodeKind::of(&place), ZnodeKind::Client(_) | ZnodeKind::Ip(_)), "{place}");
+        assert_matches!(ZnodeKind::of(&place), ZnodeKind::Client(_) | ZnodeKind::Ip(_), "{place}");
         let json = format!(r#"{{"version":1,"config":{{"{key}":"{value}"}}}}"#);
         let config = ConfigZnode::decode(Some(json.as_bytes())).unwrap();
         let known = if place.starts_with(path::IPS) { quota::ip_quota(key) } else { quota::user_or_client_quota(key) };
@@ -249,7 +251,7 @@ fn notifications_are_kafkas_to_the_letter() {
     }
     for (_, data) in wanted(path::EXTENDED_ACL_CHANGE_PREFIX) {
         let (pattern, resource, name) = decode_extended_acl_change(data).unwrap();
-        assert!(matches!(resource, ResourceType::Topic | ResourceType::TransactionalId));
+        assert_matches!(resource, ResourceType::Topic | ResourceType::TransactionalId);
         assert_eq!(json(&ChangeNotification::acl(pattern, resource, &name).data), json(data));
     }
     for (_, data) in wanted(path::TOKEN_CHANGE_PREFIX) {

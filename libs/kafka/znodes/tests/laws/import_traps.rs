@@ -1,5 +1,6 @@
 //! What an import must notice, one case per test.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::id::{NodeId, PartitionEpoch, ZkControllerEpoch};
@@ -397,7 +398,7 @@ fn what_is_copied_and_makes_trouble_in_kraft_mode_is_reported() {
         match expected {
             None => assert_eq!(found, [], "{path}"),
             Some((concern, part)) => {
-                assert!(matches!(&found[..], [one] if one.0 == concern && one.1.contains(part)), "{path}: {found:?}");
+                assert_matches!(&found[..], [one] if one.0 == concern && one.1.contains(part), "{path}: {found:?}");
                 assert_eq!(records.is_empty(), concern == ImportConcern::NotCopied, "{path}");
             }
         }

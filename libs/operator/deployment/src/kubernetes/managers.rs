@@ -153,6 +153,8 @@ impl StatefulSetSection {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::json;
 
     use super::super::manifests::tests::example;
@@ -210,8 +212,9 @@ mod tests {
         let marks =
             json!({"labels": {"helm.toolkit.fluxcd.io/name": "a"}, "annotations": {"meta.helm.sh/release-name": "a"}});
         let risks = section.find_risks(&set(marks));
-        assert!(
-            matches!(risks[..], [MachineFault::LaunchUncertain { .. }, MachineFault::LaunchChanges { .. }]),
+        assert_matches!(
+            risks[..],
+            [MachineFault::LaunchUncertain { .. }, MachineFault::LaunchChanges { .. }],
             "{risks:?}"
         );
     }

@@ -95,7 +95,7 @@ impl InstalledRelease {
 
 /// The version in a name such as `kafka-clients-4.4.0.jar`.
 fn read_jar_version(name: &str, prefix: &str) -> Option<String> {
-    Some(name.strip_prefix(prefix)?.strip_suffix(".jar")?.split('-').next()?.to_owned())
+    Some(name.strip_circumfix(prefix, ".jar")?.split('-').next()?.to_owned())
 }
 
 /// The failure for a release that another user can change. `part` is only the first such path, so if it lies within the

@@ -121,6 +121,8 @@ impl MigrationFile {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use kafka_config::controller_config::{ControllerConfig, PeerProtocol};
 
     use super::*;
@@ -146,7 +148,7 @@ mod tests {
             [0, 1, 2, 3, 4].map(|it| Some(format!("b:909{it}")))
         );
         assert_eq!(data_dir.to_str(), Some("/var/lib/kafka-controller/3001"));
-        assert!(matches!(quorum.peer_protocol, PeerProtocol::Tls { .. }));
+        assert_matches!(quorum.peer_protocol, PeerProtocol::Tls { .. });
         file.brokers.migration_mode = true;
         assert_eq!(file.relays().count(), 0);
     }

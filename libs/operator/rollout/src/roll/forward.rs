@@ -100,6 +100,8 @@ fn remove_repetitions(reasons: Vec<WaitReason>) -> Vec<WaitReason> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use control_protocol::roll::{PartitionSample, TopicIdState};
 
     use super::*;
@@ -183,7 +185,7 @@ mod tests {
         let one_is_away = lags(&[1]);
         let two_are_away = lags(&[1, 2]);
         assert_eq!(interrupted(&calm, &[]), RollStep::Stop);
-        assert!(matches!(interrupted(&one_is_away, &[1]), Wait(_)));
+        assert_matches!(interrupted(&one_is_away, &[1]), Wait(_));
         assert_eq!(interrupted(&two_are_away, &[1]), RollStep::Stop, "it neither starts broker 2 nor waits for it");
         assert!(decide_next_step(&calm, &RollQuestion::default(), &ids(&[77]), false).is_err());
     }

@@ -151,7 +151,7 @@ impl Team<'_> {
         for line in diffs.concat().lines() {
             if let Some(key) = line.strip_prefix("- ") {
                 lines.retain(|it| !it.starts_with(&format!("{key}=")));
-            } else if let Some(start) = line.strip_prefix("+ ").and_then(|it| it.strip_suffix("<from the copy>")) {
+            } else if let Some(start) = line.strip_circumfix("+ ", "<from the copy>") {
                 lines.extend(copy.lines().find(|it| it.starts_with(start)).map(str::to_owned));
             } else if let Some(added) = line.strip_prefix("+ ") {
                 lines.push(added.replace("<id>", "{{ id }}").replace("<host>", "{{ inventory_hostname }}"));

@@ -52,7 +52,7 @@ fn parse_owner(guess: &str, answer: &SaslAuthenticateResponse) -> Option<String>
     let prefix = format!(
         "Authentication failed: Client requested an authorization id ({guess}) that is different from the token's principal name ("
     );
-    Some(answer.error_message.as_deref()?.strip_prefix(&prefix)?.strip_suffix(')')?.to_owned())
+    Some(answer.error_message.as_deref()?.strip_circumfix(&prefix, ')')?.to_owned())
 }
 
 #[cfg(test)]

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use bytes::{BufMut as _, BytesMut};
@@ -35,7 +36,7 @@ fn what_kafka_sends_is_read_in_every_version_that_is_served() {
     for (api, version, body) in served("RequestData") {
         if !(api.min..=api.max).contains(&version) {
             let error = Request::read(framed(api, version, &body)).unwrap_err();
-            assert!(matches!(error, RequestDecodeError::Version { .. }), "{error}");
+            assert_matches!(error, RequestDecodeError::Version { .. }, "{error}");
             continue;
         }
         let (heading, request) = Request::read(framed(api, version, &body)).unwrap();

@@ -128,6 +128,8 @@ pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use kafka_protocol::protocol::Decodable as _;
 
     use super::*;
@@ -140,7 +142,7 @@ mod tests {
         assert_eq!(asked(ApiKey::ListTransactions, 2).unwrap(), asked(ApiKey::ListTransactions, 1).unwrap());
         let directories =
             DescribeLogDirsResponse::decode(&mut asked(ApiKey::DescribeLogDirs, 4).unwrap().slice(5..), 4);
-        assert!(matches!(&directories.unwrap().results[..], [only] if only.topics.is_empty()));
+        assert_matches!(&directories.unwrap().results[..], [only] if only.topics.is_empty());
         assert_eq!((asked(ApiKey::Metadata, 1), empty_list(&[0, 16, 0])), (None, None));
     }
 }

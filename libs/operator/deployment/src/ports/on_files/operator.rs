@@ -1,5 +1,6 @@
 //! The same contract with restarts by the operator.
 
+use std::assert_matches;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -131,7 +132,7 @@ fn a_broker_that_has_ended_after_the_steps_is_a_failure_and_not_the_same_task_ag
         run_shell(machine.root, "sh server stop broker");
         let setup = leave_to_operator(machine.setup);
         let outcome = try_kraft_mode(&*ServerPorts::of(&setup).brokers).await?;
-        assert!(matches!(&outcome, SwitchOutcome::Failed(it) if it.what().contains("does not run")), "{outcome:?}");
+        assert_matches!(&outcome, SwitchOutcome::Failed(it) if it.what().contains("does not run"));
         Ok(())
     };
     run_with(ChangerChoice::Operator, case).unwrap();
