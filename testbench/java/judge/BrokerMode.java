@@ -27,6 +27,8 @@ public final class BrokerMode implements ExecutionCondition, BeforeEachCallback,
     /** One refusal shows that the reason still holds; a hundred would take ten minutes. */
     @Override public void beforeEach(ExtensionContext context) {
         if (IS_REFUSAL_EXPECTED && Takeover.hasBeenRefused()) throw new IllegalStateException("the brokers of the test before were refused");
+        boolean isTurnedOff = context.getRequiredTestInstance() instanceof QuorumTestHarness harness && harness.zkAclsEnabled().contains(false);
+        TakeoverSettings.harnessSecuresZnodes = !isTurnedOff;
     }
 
     @Override public void afterEach(ExtensionContext context) {

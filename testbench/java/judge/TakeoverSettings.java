@@ -38,6 +38,9 @@ import scala.jdk.javaapi.CollectionConverters;
 final class TakeoverSettings {
     private static final String KRB5_CONF = "java.security.krb5.conf";
 
+    /** If ZooKeeper has logins, the harness secures the znodes that it creates, unless the current test turns that off. */
+    static volatile boolean harnessSecuresZnodes;
+
     final String controllerFile;
     /** The controller's port at each of the broker's listeners. */
     final Map<ListenerName, Integer> ports = new HashMap<>();
@@ -110,8 +113,7 @@ final class TakeoverSettings {
         Map<String, ?> login = Configuration.getConfiguration().getAppConfigurationEntry("Client")[0].getOptions();
         String lines = "username=" + login.get("username") + "\npassword=" + login.get("password") + "\n";
         controller.setProperty("zookeeper.auth.sasl.file", Files.writeString(folder.resolve("zookeeper-login"), lines).toString());
-        // The harness secures the znodes that it creates, unless a test turns that off for it and for the brokers.
-        controller.putIfAbsent("zookeeper.set.acl", "true");
+        if (harnessSecuresZnodes) controller.setProperty("zookeeper.set.acl", "true");
     }
 
     /** The controller accepts the users that the broker accepts, and logs in as the broker does. */
