@@ -12,10 +12,7 @@ use diagnostics::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{
-    CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
-};
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest};
 use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 use serde_json::Value;
@@ -133,7 +130,8 @@ async fn check_tiny_segments(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 
 /// Kafka 4 would ignore that default, and delete the messages of compacted topics.
 async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let set = async |value| set_config(cluster, (ConfigResourceType::Broker, ""), "log.cleanup.policy", value).await;
+    let set =
+        async |value| cluster.client.set_config(1, ConfigResourceType::Broker, "", "log.cleanup.policy", value).await;
     let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
     let resource =
         resource.with_resource_name("orders".into()).with_configuration_keys(Some(vec!["cleanup.policy".into()]));
@@ -206,20 +204,6 @@ async fn reports_tiny_segments(cluster: &TestCluster<'_>) -> bool {
 }
 
 async fn set_segment_bytes(cluster: &TestCluster<'_>, bytes: &'static str) -> Result<(), Failure> {
-    set_config(cluster, (ConfigResourceType::Topic, "orders"), "segment.bytes", bytes).await
-}
-
-/// Asks broker 1, which writes that itself while it is in ZooKeeper mode.
-pub(super) async fn set_config(
-    cluster: &TestCluster<'_>,
-    (kind, resource_name): (ConfigResourceType, &'static str),
-    name: &'static str,
-    value: &'static str,
-) -> Result<(), Failure> {
-    let config = AlterableConfig::default().with_name(name.into()).with_value(Some(value.into()));
-    let resource = AlterConfigsResource::default().with_resource_type(kind.code());
-    let resource = resource.with_resource_name(resource_name.into()).with_configs(vec![config]);
-    let answer =
-        cluster.client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1).await;
-    answer.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code)))
+    // Broker 1 writes this itself while it is in ZooKeeper mode.
+    cluster.client.set_config(1, ConfigResourceType::Topic, "orders", "segment.bytes", bytes).await
 }

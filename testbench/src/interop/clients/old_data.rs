@@ -6,7 +6,6 @@ use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::image::ConfigResourceType;
 use testbed::kafka::topic_name;
 
-use super::new_release::set_config;
 use super::programs::ClientPrograms;
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
@@ -33,9 +32,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let topics = FORMATS.map(|(topic, ..)| topic.to_owned());
     for (topic, release, magic) in FORMATS {
         cluster.client.create_topic(0, topic, &[&[0, 1]]).await?;
-        set_config(&cluster, (ConfigResourceType::Topic, topic), "message.format.version", release).await?;
-        set_config(&cluster, (ConfigResourceType::Topic, topic), "message.timestamp.difference.max.ms", "86400000")
-            .await?;
+        for (name, value) in [("message.format.version", release), ("message.timestamp.difference.max.ms", "86400000")]
+        {
+            cluster.client.set_config(0, ConfigResourceType::Topic, topic, name, value).await?;
+        }
         let has_applied = async || cluster.brokers[0].log().contains(&format!("message.format.version -> {release}"));
         wait_until("its leader has that format", has_applied).await?;
         let errors = programs.act("librdkafka", "write-and-commit", &[topic.to_owned()]).await?;
