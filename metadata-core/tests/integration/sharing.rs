@@ -69,7 +69,7 @@ fn the_difference_of_two_images_is_what_changed() {
     let after = with_one_change(&before);
     let key = TopicPartition { topic_id: TOPIC, partition: PartitionId(PARTITIONS / 2) };
     let changed: Vec<_> = before.topics().partition_map().diff(after.topics().partition_map()).collect();
-    assert_matches!(changed.as_slice(), [DiffItem::Update { new: (found, _), .. }] if **found == key, "{changed:?}");
+    assert_matches!(changed.as_slice(), [DiffItem::Update { new: (found, _), .. }] if **found == key);
 }
 
 /// A value that counts how often it is compared.

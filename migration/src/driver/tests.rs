@@ -319,7 +319,7 @@ fn flags_that_go_while_it_dual_writes_lead_to_finalization() {
     let mut driver = walk(until_dual_write());
     assert_eq!(step(&mut driver, DriverEvent::FlagsGone), [DriverEffect::AnnounceFinalization, DriverEffect::Report]);
     assert_eq!(driver.decision, Some(DriverDecision::DualWriteToFinalize));
-    assert_matches!(&*driver.warnings, [one] if one.contains("can't be undone"), "{:?}", driver.warnings);
+    assert_matches!(&*driver.warnings, [one] if one.contains("can't be undone"));
     // Setting the flag again calls it off.
     let back = DriverEvent::FlagsDiffer(vec!["controller 7 has it".into()]);
     assert_eq!(step(&mut driver, back), [DriverEffect::CallOffFinalization, DriverEffect::Report]);

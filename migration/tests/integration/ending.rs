@@ -223,7 +223,7 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.decision.is_some()).await;
         assert_eq!((status.state, status.reason), (DriverState::Inactive, None), "flag {flag}");
-        assert_matches!(&*status.warnings, [one] if one.contains("finalized"), "{:?}", status.warnings);
+        assert_matches!(&*status.warnings, [one] if one.contains("finalized"));
         end(handle, task).await;
         cluster.log.resign();
     }
@@ -409,7 +409,7 @@ async fn a_new_cluster_without_the_flag_becomes_a_plain_one_and_asks_no_zookeepe
     cluster.log.elect(CONTROLLER);
     let status = reach(&handle, |status| status.decision == Some(DriverDecision::PlainKRaft)).await;
     assert_eq!((status.state, status.reason, status.log_state), (DriverState::Inactive, None, ZkMigrationState::None));
-    assert_matches!(&*status.warnings, [one] if one.contains("created in KRaft mode"), "{:?}", status.warnings);
+    assert_matches!(&*status.warnings, [one] if one.contains("created in KRaft mode"));
     assert!(cluster.log.image().features().metadata_version().is_some(), "it was bootstrapped");
     end(handle, task).await;
     assert_eq!(cluster.calls.count("survey"), 0);

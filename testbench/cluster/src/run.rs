@@ -8,9 +8,10 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 
-use diagnostics::Failure;
+use diagnostics::{Failure, run_blocking};
 use serde::Serialize;
 use testbed::kafka::TestedRelease;
+use testbed::kafka::packages::PythonPackage;
 
 use crate::InteropLab;
 
@@ -70,6 +71,17 @@ impl ScenarioRun {
     /// The same with brokers of another release than 3.9.
     pub fn starting_from(self, from: TestedRelease) -> Self {
         Self { from, ..self }
+    }
+
+    /// Returns a command for a Python that can import `package`.
+    ///
+    /// # Errors
+    /// That Python is not installed, or the package can't be fetched.
+    pub async fn prepare_python(&self, package: PythonPackage) -> Result<tokio::process::Command, Failure> {
+        let shell = self.lab.shell().clone();
+        let cache = self.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
+        let prepare = move || package.prepare_python(&cache, &|line| shell.note(line));
+        run_blocking("a client for Python is missing", prepare).await
     }
 
     /// Keeps its steps off stderr, because other runs go on beside it.

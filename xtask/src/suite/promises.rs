@@ -272,7 +272,7 @@ mod tests {
     fn what_is_in_no_list_fails() {
         let text = format!("{}\n| S83 | It holds. | `{PROOF}` |", document(|_, line| Some(line)));
         let failed = failed(&text, &ran(TestResult::Passed));
-        assert_matches!(failed.as_slice(), [(id, why)] if id == "S83" && why.contains("not one of"), "{failed:?}");
+        assert_matches!(failed.as_slice(), [(id, why)] if id == "S83" && why.contains("not one of"));
     }
 
     #[test]

@@ -92,7 +92,7 @@ fn what_stands_in_the_way_is_told_with_what_to_do() {
     ];
     for (record, release, expected) in rows {
         let HandOverAssessment { blockers, .. } = judged(&image(vec![record]), release);
-        assert_matches!(&blockers[..], [one] if one.contains(expected), "{expected}: {blockers:?}");
+        assert_matches!(&blockers[..], [one] if one.contains(expected), "{expected}");
     }
     // Kafka 3.9 accepts it.
     assert_eq!(judged(&image(vec![small]), "3.9"), HandOverAssessment::default());
@@ -141,8 +141,7 @@ fn controllers_that_do_not_know_all_others_do_not_take_over() {
         authorizer: None,
     };
     let HandOverAssessment { blockers, .. } = assess_hand_over(&standing);
-    assert_matches!(&blockers[..], [one] if one.contains("the voters 3000, but the quorum has 3000, 3001"),
-        "{blockers:?}");
+    assert_matches!(&blockers[..], [one] if one.contains("the voters 3000, but the quorum has 3000, 3001"));
 }
 
 /// Kafka's controllers would find no leader, and every broker would wait for one.

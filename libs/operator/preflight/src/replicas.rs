@@ -383,7 +383,7 @@ mod tests {
             assert!(judged.problems[0].contains("of an earlier topic"), "{:?}", judged.problems);
         }
         let live = judge(vec![dir("/a", vec![replica("t", 0, Some(other))])]);
-        assert_matches!(&*live.problems, [one] if one.contains(&format!("to \"{other}\"")), "{:?}", live.problems);
+        assert_matches!(&*live.problems, [one] if one.contains(&format!("to \"{other}\"")));
         let lost = judge(vec![dir("/a", vec![replica("t", 1, Some(TOPIC))])]);
         assert!(lost.problems[0].contains("in sync for t-0"), "{:?}", lost.problems);
         let twice = judge(vec![sound("/a"), dir("/b", vec![replica("t", 0, Some(TOPIC))])]);

@@ -362,7 +362,7 @@ async fn a_broker_is_asked_for_its_topics_if_the_log_does_not_tell_of_a_deletion
         telling.clone().send_full_update(claimed(&log, 5).await).await;
         let image = log.image();
         let check = |name| deleted_topics.check_name(name, &image);
-        assert_matches!(check("u"), Err(TopicCreationError::TopicsUnknown { .. }), "{:?}", check("u"));
+        assert_matches!(check("u"), Err(TopicCreationError::TopicsUnknown { .. }));
 
         let all = QueueProgress { end: image.position().end_offset, is_fully_answered: true, has_refused: false };
         channel.answers.lock().insert(NodeId(1), all);

@@ -1,7 +1,5 @@
 //! Checks our rules for a broker's configuration in KRaft mode: Kafka's own classes judge the same files.
 
-use std::path::Path;
-
 use deployment::restart::{find_libs, parse_storage_tool_output};
 use futures::{StreamExt as _, stream};
 use kafka_config::kraft_mode::find_refusals;
@@ -31,13 +29,13 @@ const ROWS: [(&str, &str, bool); 9] = [
 /// Two Java processes at a time.
 const AT_ONCE: usize = 2;
 
-/// Why the release in this folder refuses a configuration, if it does. `info` reads one as a server does.
-async fn find_kafkas_refusal(release: &Path, config: &Properties) -> Option<String> {
+/// Why this release refuses a configuration, if it does. `info` reads one as a server does.
+async fn find_kafkas_refusal(kafka: &KafkaInstallation, config: &Properties) -> Option<String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("server.properties");
     config.write(&file).unwrap();
-    let mut command = Command::new(zk_servers::find_default_java().unwrap());
-    command.arg("-cp").arg(find_libs(release).unwrap().join("*"));
+    let mut command = Command::new(kafka.java());
+    command.arg("-cp").arg(find_libs(kafka.folder()).unwrap().join("*"));
     command.args(["kafka.tools.StorageTool", "info", "--config"]).arg(&file);
     let output = command.output().await.unwrap();
     parse_storage_tool_output(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat())).unwrap()
@@ -50,13 +48,13 @@ async fn kafka_refuses_what_we_refuse() {
             tokio::task::spawn_blocking(move || KafkaInstallation::find(release, &|line| eprintln!("{line}")).unwrap());
         let kafka = kafka.await.unwrap();
         let judged = stream::iter(ROWS).map(|(key, value, accepted)| {
-            let folder = kafka.folder().to_owned();
+            let kafka = &kafka;
             async move {
                 let mut config = Properties::parse(GOOD).unwrap();
                 if !key.is_empty() {
                     config.set(key, value);
                 }
-                let theirs = find_kafkas_refusal(&folder, &config).await;
+                let theirs = find_kafkas_refusal(kafka, &config).await;
                 let ours = find_refusals(&config);
                 let found = (theirs.is_none(), ours.is_empty());
                 assert_eq!(found, (accepted, accepted), "{release}: {key}={value}: {theirs:?}, {ours:?}");
@@ -74,7 +72,7 @@ async fn kafka_accepts_a_node_with_both_roles_that_advertises_its_address_as_a_v
         for lines in ["", "listeners=PLAINTEXT://0.0.0.0:9092\nadvertised.listeners=PLAINTEXT://kafka:9092"] {
             let broker = BrokerConfig::parse(&format!("log.dirs=/nowhere\n{lines}")).unwrap();
             let node = broker.as_combined_node(NodeId(1), &"1@localhost:9093".parse().unwrap());
-            assert_eq!(find_kafkas_refusal(kafka.folder(), &node).await, None, "{release}: {lines}");
+            assert_eq!(find_kafkas_refusal(&kafka, &node).await, None, "{release}: {lines}");
         }
     }
 }

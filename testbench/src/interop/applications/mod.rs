@@ -14,7 +14,6 @@ mod transactions;
 
 use testbed::kafka::TestedRelease::{V2_8, V3_9};
 
-pub(super) use self::programs::prepare_python;
 use super::scenario::{ScenarioCatalog, scenario};
 
 pub(super) const APPLICATIONS: ScenarioCatalog = ScenarioCatalog {

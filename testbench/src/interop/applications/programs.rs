@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use cluster::{ClusterSetup, ScenarioRun, TestCluster, failed, wait_until};
-use diagnostics::{Failure, run_blocking};
-use testbed::kafka::packages::{LIBRDKAFKA, PythonPackage};
-use testbed::kafka::{TestedRelease, tail};
+use diagnostics::Failure;
+use testbed::kafka::packages::LIBRDKAFKA;
+use testbed::kafka::tail;
 use tokio::process::{Child, Command};
 
 /// Brokers of which any one can be restarted while groups and transactions go on. Each coordinates some of both.
@@ -21,14 +21,6 @@ pub(super) fn with_coordinators(brokers: i32) -> ClusterSetup {
         })
         .broker_setting("transaction.state.log.min.isr", "1")
         .broker_setting("group.initial.rebalance.delay.ms", "0")
-}
-
-/// Returns a command for a Python that can import a package such as [`LIBRDKAFKA`].
-pub(crate) async fn prepare_python(run: &ScenarioRun, package: PythonPackage) -> Result<Command, Failure> {
-    let shell = run.lab.shell().clone();
-    let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
-    run_blocking("a client for Python is missing", move || package.prepare_python(&cache, &|line| shell.note(line)))
-        .await
 }
 
 /// A process that is killed when this is dropped. All that it prints is in a file of the run.
@@ -63,7 +55,7 @@ impl RunningApplication {
         arguments: &[&str],
     ) -> Result<Self, Failure> {
         let run = cluster.run;
-        let mut python = prepare_python(run, LIBRDKAFKA).await?;
+        let mut python = run.prepare_python(LIBRDKAFKA).await?;
         python.args(["-u", "-c", include_str!("../../../python/applications.py"), action, &cluster.bootstrap()]);
         Self::start(run, &[&[action], arguments].concat().join("-"), python.args(arguments))
     }

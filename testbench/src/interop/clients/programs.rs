@@ -12,8 +12,6 @@ use tokio::process::Command;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::interop::applications::prepare_python;
-
 /// The releases that most installations from before Kafka 4 have.
 const KAFKA_PYTHON: PythonPackage = PythonPackage::old("kafka-python==2.0.2");
 const SARAMA: &str = "github.com/Shopify/sarama@v1.30.0";
@@ -30,8 +28,7 @@ pub(super) struct ClientPrograms<'a> {
 
 impl<'a> ClientPrograms<'a> {
     pub(super) fn new(cluster: &TestCluster<'a>) -> Self {
-        let addresses: Vec<_> = cluster.brokers.iter().map(|broker| broker.address.as_str()).collect();
-        Self { run: cluster.run, bootstrap: addresses.join(","), go_program: OnceCell::new() }
+        Self { run: cluster.run, bootstrap: cluster.bootstrap(), go_program: OnceCell::new() }
     }
 
     async fn compile_go_program(&self) -> Result<PathBuf, Failure> {
@@ -57,7 +54,7 @@ impl<'a> ClientPrograms<'a> {
             Command::new(self.go_program.get_or_try_init(|| self.compile_go_program()).await?)
         } else {
             let package = if client.starts_with("kafka-python") { KAFKA_PYTHON } else { LIBRDKAFKA };
-            let mut python = prepare_python(self.run, package).await?;
+            let mut python = self.run.prepare_python(package).await?;
             python.args(["-c", include_str!("../../../python/clients.py")]);
             python
         };

@@ -239,7 +239,7 @@ async fn a_config_over_which_no_broker_starts_is_told() {
         let config = format!(r#"{{"version":1,"config":{{"{name}":"{value}","nobody.knows.it":"1"}}}}"#);
         stage.zookeeper.foreign(vec![ZkOp::set_data("/config/topics/t", config, None)]).unwrap();
         let refused = stage.export(&["--dry-run"]).await.unwrap_err();
-        assert_matches!(refused.reasons(), [one] if one.contains(name), "{:?}", refused.reasons());
+        assert_matches!(refused.reasons(), [one] if one.contains(name));
     }
 }
 

@@ -11,7 +11,7 @@ use diagnostics::Failure;
 use testbed::kafka::packages::PythonPackage;
 use testbed::kafka::{KafkaProgram, TestedRelease};
 
-use super::programs::{RunningApplication, prepare_python, with_coordinators};
+use super::programs::{RunningApplication, with_coordinators};
 
 const LISTENER: &str = "CLIENTS";
 
@@ -68,7 +68,7 @@ struct TrafficSpec<'a> {
 impl TrafficSpec<'_> {
     async fn start(&self, cluster: &TestCluster<'_>) -> Result<RunningApplication, Failure> {
         let run = cluster.run;
-        let mut python = prepare_python(run, self.package).await?;
+        let mut python = run.prepare_python(self.package).await?;
         python.args(["traffic.py", &cluster.bootstrap_at(self.listener)]).args(self.roles);
         python.env("LD_PRELOAD", run.folder.join("own_address.so"));
         python.env("OWN_ADDRESS", self.address).env("USER_NAME", self.user);
