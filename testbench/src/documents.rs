@@ -25,7 +25,9 @@ fn documents() -> Vec<(String, String)> {
         "testbench",
     ];
     let entries = folders.into_iter().flat_map(|folder| fs::read_dir(root.join(folder)).unwrap());
-    let files = entries.map(|entry| entry.unwrap().path()).filter(|file| file.extension().is_some_and(|it| it == "md"));
+    let files = entries
+        .map(|entry| entry.unwrap().path())
+        .filter(|file| file.extension().is_some_and(|extension| extension == "md"));
     let documents: Vec<_> =
         files.map(|file| (file.display().to_string(), fs::read_to_string(&file).unwrap())).collect();
     assert!(documents.len() >= 4, "README, ARCHITECTURE, CONTRIBUTING and CHANGELOG are there");
@@ -107,7 +109,7 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
 fn anchors(text: &str) -> BTreeSet<String> {
     let prose = text.split("```").step_by(2).flat_map(str::lines);
     let headings = prose.filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
-    let keep = |it: &char| it.is_alphanumeric() || " -_".contains(*it);
+    let keep = |character: &char| character.is_alphanumeric() || " -_".contains(*character);
     headings.map(|heading| heading.to_lowercase().chars().filter(keep).collect::<String>().replace(' ', "-")).collect()
 }
 

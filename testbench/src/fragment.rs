@@ -71,7 +71,8 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
 
 /// A table of flags and arguments, with the texts of `--help`; empty if there are none.
 fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
-    let shown = arguments.filter(|it| !it.is_hide_set() && !matches!(it.get_id().as_str(), "help" | "version"));
+    let shown = arguments
+        .filter(|argument| !argument.is_hide_set() && !matches!(argument.get_id().as_str(), "help" | "version"));
     let row = |argument: &Arg| {
         let help = argument.get_long_help().or(argument.get_help()).map(ToString::to_string).unwrap_or_default();
         let help = help.split("\n\n").map(|part| part.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
@@ -82,7 +83,7 @@ fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
             Some(long) => format!("--{long}"),
             None => value,
         };
-        let default: Vec<_> = argument.get_default_values().iter().map(|it| it.to_string_lossy()).collect();
+        let default: Vec<_> = argument.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
         let default = if default.is_empty() || !takes_value || argument.is_hide_default_value_set() {
             String::new()
         } else {

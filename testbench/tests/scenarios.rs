@@ -34,7 +34,7 @@ fn main() -> Result<ExitCode, Failed> {
 
 fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
     for line in ["interop", "interop installations", "interop containers", "interop cost"] {
-        for scenario in list.list_scenarios(line)?.iter().filter(|it| !WITH_FLAGS.contains(&it.as_str())) {
+        for scenario in list.list_scenarios(line)?.iter().filter(|scenario| !WITH_FLAGS.contains(&scenario.as_str())) {
             let name = format!("interop::{}", scenario.replace(' ', "::"));
             list.add_shipped(&name, &format!("interop {scenario}"), check_part);
         }
@@ -45,7 +45,7 @@ fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
         list.add_shipped(&format!("interop::online::{name}"), &format!("interop online {flags}"), check_part);
     }
     for together in list.list_scenarios("interop rollout")?.chunks(CASES_IN_ONE_RUN) {
-        let cases: Vec<_> = together.iter().map(|it| it.trim_start_matches("rollout ")).collect();
+        let cases: Vec<_> = together.iter().map(|scenario| scenario.trim_start_matches("rollout ")).collect();
         let name = format!("interop::rollout::from-{}", cases[0]);
         list.add_shipped(&name, &format!("interop rollout {}", cases.join(" ")), check_part);
     }

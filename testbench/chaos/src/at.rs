@@ -157,29 +157,32 @@ fn conclude(killed: &[KillResult], shell: &Shell) -> VerbResult {
     columns(&rows, 4).into_iter().for_each(|line| shell.print_line(line));
     let moments: Vec<Value> = killed
         .iter()
-        .map(|it| {
+        .map(|kill| {
             json!({
-                "at": it.moment.to_string(),
-                "effect": it.moment.step.effect(),
-                "left": it.left,
-                "end": it.end,
-                "differences": it.differences,
-                "compared": it.compared,
-                "divergent": it.divergent,
+                "at": kill.moment.to_string(),
+                "effect": kill.moment.step.effect(),
+                "left": kill.left,
+                "end": kill.end,
+                "differences": kill.differences,
+                "compared": kill.compared,
+                "divergent": kill.divergent,
             })
         })
         .collect();
     let differing: Vec<&KillResult> =
-        killed.iter().filter(|it| !it.differences.is_empty() || it.divergent > 0).collect();
+        killed.iter().filter(|kill| !kill.differences.is_empty() || kill.divergent > 0).collect();
     let fields: [(&str, Value); 4] = [
         ("moments", moments.into()),
         ("kills", killed.len().into()),
-        ("compared_znodes", killed.iter().map(|it| it.compared).sum::<u64>().into()),
-        ("divergent_znodes", killed.iter().map(|it| it.divergent + it.differences.len() as u64).sum::<u64>().into()),
+        ("compared_znodes", killed.iter().map(|kill| kill.compared).sum::<u64>().into()),
+        (
+            "divergent_znodes",
+            killed.iter().map(|kill| kill.divergent + kill.differences.len() as u64).sum::<u64>().into(),
+        ),
     ];
     if !differing.is_empty() {
-        let reasons = differing.iter().flat_map(|it| {
-            it.differences.iter().take(5).map(|difference| format!("killed at {}: {difference}", it.moment))
+        let reasons = differing.iter().flat_map(|kill| {
+            kill.differences.iter().take(5).map(|difference| format!("killed at {}: {difference}", kill.moment))
         });
         let failure = Failure::divergent("a killed controller ended in another state than the undisturbed run")
             .whys(reasons)
@@ -201,7 +204,7 @@ mod tests {
 
     fn killed(differences: &[&str], divergent: u64) -> KillResult {
         let moment = CrashPoint { step: CrashStep::CopyEnd, number: 1, when: CrashTiming::After };
-        let differences = differences.iter().map(|it| (*it).to_owned()).collect();
+        let differences = differences.iter().map(|difference| (*difference).to_owned()).collect();
         KillResult { moment, left: "MIGRATION".to_owned(), end: "in dual write", differences, compared: 9, divergent }
     }
 

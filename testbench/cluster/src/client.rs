@@ -105,7 +105,7 @@ impl TrackingClient {
     /// A partition as a broker shows it.
     pub async fn read_partition(&self, broker: i32, topic: &str, partition: i32) -> Result<PartitionMetadata, Failure> {
         let mut all = self.read_metadata(broker).await?.partitions.into_iter();
-        all.find(|it| it.topic == topic && it.partition == partition)
+        all.find(|described| described.topic == topic && described.partition == partition)
             .ok_or_else(|| Failure::failed(format!("broker {broker} does not know {topic}-{partition}")))
     }
 
@@ -120,12 +120,18 @@ impl TrackingClient {
             if let Some(unknown) = brokers.iter().find(|other| !seen.brokers.contains_key(other)) {
                 return Err(Failure::failed(format!("broker {id} does not know broker {unknown}")));
             }
-            if let Some(it) = seen.partitions.iter().find(|it| it.leader.is_none() || it.isr.len() < it.replicas.len())
+            if let Some(it) = seen
+                .partitions
+                .iter()
+                .find(|partition| partition.leader.is_none() || partition.isr.len() < partition.replicas.len())
             {
                 return Err(Failure::failed(format!("broker {id} shows {it}")));
             }
-            let mut leaders: Vec<_> =
-                seen.partitions.into_iter().map(|it| (it.topic, it.partition, it.leader)).collect();
+            let mut leaders: Vec<_> = seen
+                .partitions
+                .into_iter()
+                .map(|partition| (partition.topic, partition.partition, partition.leader))
+                .collect();
             leaders.sort();
             if *first.get_or_insert_with(|| leaders.clone()) != leaders {
                 return Err(Failure::failed(format!("broker {id} shows other leaders than the first")));
@@ -146,12 +152,12 @@ impl TrackingClient {
         let mut answer = Ok(());
         let created = holds_within(REACTION_MAX, async || {
             answer = self.try_create_topic(via, name, replicas).await;
-            self.read_partition(via, name, 0).await.is_ok_and(|it| it.leader.is_some())
+            self.read_partition(via, name, 0).await.is_ok_and(|partition| partition.leader.is_some())
         });
         match created.await {
             true => Ok(()),
             false => Err(Failure::failed(format!("the topic {name} was not created"))
-                .whys(answer.err().map(|it| it.to_string()))),
+                .whys(answer.err().map(|failure| failure.to_string()))),
         }
     }
 
@@ -171,7 +177,7 @@ impl TrackingClient {
             .with_assignments(assignments.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(REQUEST_TIMEOUT_MS);
         let response = self.ask_controller(via, &request, CREATE_TOPICS_VERSION).await?;
-        response.topics.iter().try_for_each(|it| check_code(it.error_code))
+        response.topics.iter().try_for_each(|topic| check_code(topic.error_code))
     }
 
     async fn find_leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, Failure> {
@@ -281,7 +287,7 @@ impl TrackingClient {
         let resource = AlterConfigsResource::default().with_resource_type(kind.code()).with_resource_name(text(owner));
         let request =
             IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
-        self.ask(via, &request, 0).await?.responses.iter().try_for_each(|it| check_code(it.error_code))
+        self.ask(via, &request, 0).await?.responses.iter().try_for_each(|topic| check_code(topic.error_code))
     }
 
     /// Begins to move the first partition of a topic to these replicas.
@@ -291,8 +297,8 @@ impl TrackingClient {
         let topic = ReassignableTopic::default().with_name(topic_name(topic)).with_partitions(vec![partition]);
         let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
         let answer = self.ask_controller(via, &request, 0).await?;
-        let mut partitions = answer.responses.iter().flat_map(|it| &it.partitions);
-        check_code(partitions.next().map_or(answer.error_code, |it| it.error_code))
+        let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+        check_code(partitions.next().map_or(answer.error_code, |partition| partition.error_code))
     }
 
     /// Produces the messages in these copies of a partition's directory that the partition lacks. Returns how many.

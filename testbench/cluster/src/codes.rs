@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// The strings in a list of JSON.
 pub fn list_texts(list: &Value) -> Vec<String> {
-    list.as_array().into_iter().flatten().filter_map(|it| it.as_str().map(str::to_owned)).collect()
+    list.as_array().into_iter().flatten().filter_map(|value| value.as_str().map(str::to_owned)).collect()
 }
 
 /// Whether one of the `codes` is the wanted one. That may leave out the thing, or its part from a `/` or an `@` on.

@@ -114,7 +114,7 @@ fn parse_object(line: &str) -> Option<Value> {
 impl CommandOutput {
     /// The object of `--json`, or null.
     pub fn object(&self) -> Value {
-        self.text.lines().rev().filter_map(parse_object).find(|it| it["verb"].is_string()).unwrap_or_default()
+        self.text.lines().rev().filter_map(parse_object).find(|object| object["verb"].is_string()).unwrap_or_default()
     }
 
     /// What it has printed for people.
@@ -159,7 +159,7 @@ impl CommandOutput {
 
     /// Those with this code.
     pub fn select_findings(&self, code: &str) -> Vec<Value> {
-        self.list_findings().into_iter().filter(|it| it["code"] == code).collect()
+        self.list_findings().into_iter().filter(|finding| finding["code"] == code).collect()
     }
 
     /// Whether there is one.

@@ -137,12 +137,14 @@ pub trait ClusterFixture<'a> {
         let via = self.pick_broker()?;
         let mut partitions = self.client().read_metadata(via).await?.partitions;
         // The controllers' own topics last only for seconds.
-        partitions.retain(|it| !it.topic.starts_with(metadata_core::proof_topics::PROOF_TOPIC_PREFIX));
+        partitions.retain(|partition| !partition.topic.starts_with(metadata_core::proof_topics::PROOF_TOPIC_PREFIX));
         // Only brokers write to these.
-        partitions.retain(|it| !["__consumer_offsets", "__transaction_state"].contains(&it.topic.as_str()));
-        let writes = partitions.iter().map(|it| self.client().write(via, &it.topic, it.partition, 1));
+        partitions
+            .retain(|partition| !["__consumer_offsets", "__transaction_state"].contains(&partition.topic.as_str()));
+        let writes =
+            partitions.iter().map(|partition| self.client().write(via, &partition.topic, partition.partition, 1));
         let written: Vec<_> = futures::stream::iter(writes).buffered(WRITES_AT_ONCE).collect().await;
-        let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();
+        let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|failure| failure.to_string()).collect();
         let seen = if refused.is_empty() { format!("all {} do", partitions.len()) } else { refused.join("; ") };
         self.run().check("every partition takes writes", refused.is_empty() && !partitions.is_empty(), seen);
         let mut losses = Vec::new();

@@ -177,9 +177,10 @@ impl BrokerInspector for LocalBroker<'_> {
 pub(crate) async fn can_spare(controllers: &Path, broker: NodeId) -> bool {
     let mut is_ready = false;
     holds_within(STEP_MAX, async || {
-        let roll = read_roll(controllers).await.ok().filter(|it| it.list_ready().contains(&broker));
-        is_ready = roll.as_ref().is_some_and(|it| check_is_calm(it).is_ok());
-        let awaits_verdict = roll.is_some_and(|it| it.clients.faults.is_empty() && !it.clients.awaited.is_empty());
+        let roll = read_roll(controllers).await.ok().filter(|roll| roll.list_ready().contains(&broker));
+        is_ready = roll.as_ref().is_some_and(|roll| check_is_calm(roll).is_ok());
+        let awaits_verdict =
+            roll.is_some_and(|roll| roll.clients.faults.is_empty() && !roll.clients.awaited.is_empty());
         !awaits_verdict
     })
     .await;

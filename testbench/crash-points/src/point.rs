@@ -206,7 +206,7 @@ impl FromStr for CrashPoint {
     fn from_str(text: &str) -> Result<Self, Failure> {
         let unknown = || Failure::failed(format!("{text:?} is not a moment; `chaos --list` names them"));
         let (step, when) = text.split_once(':').ok_or_else(unknown)?;
-        let when = CrashTiming::ALL.into_iter().find(|it| it.name() == when).ok_or_else(unknown)?;
+        let when = CrashTiming::ALL.into_iter().find(|timing| timing.name() == when).ok_or_else(unknown)?;
         let (step, number) = numbered(step).ok_or_else(unknown)?;
         let number = number.map_or(1, NonZeroU32::get);
         Ok(Self { step, number, when })

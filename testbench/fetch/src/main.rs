@@ -47,7 +47,7 @@ fn fetch(targets: &[FetchTarget], shell: &Shell) -> VerbResult {
             FetchTarget::Zookeeper => (
                 ZooKeeperRelease::ALL
                     .into_iter()
-                    .try_for_each(|it| find_zookeeper(it, &say).map(drop))
+                    .try_for_each(|release| find_zookeeper(release, &say).map(drop))
                     .map_err(Failure::from_error),
                 "no ZooKeeper was found",
             ),

@@ -37,7 +37,8 @@ pub(super) async fn compare(args: &FleetArgs, interrupt: &InterruptSignal, shell
     let program = find_tested_program(args.program.as_deref())?.canonicalize().map_err(Failure::from_error)?;
     let few = time_verbs(&program, FEW_BROKERS, interrupt, shell).await?;
     let many = time_verbs(&program, args.brokers, interrupt, shell).await?;
-    let describe = |it: &VerbTime| format!("{:.2} s for {} brokers ({} logins)", it.seconds, it.brokers, it.logins);
+    let describe =
+        |time: &VerbTime| format!("{:.2} s for {} brokers ({} logins)", time.seconds, time.brokers, time.logins);
     let mut worst = 0.0_f64;
     for (few, many) in few.iter().zip(&many) {
         let ratio = many.seconds / few.seconds;

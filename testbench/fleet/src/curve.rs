@@ -22,9 +22,9 @@ pub(crate) fn table(fleets: &[FleetReport]) -> Vec<String> {
         let takeover = fleet.takeover.as_ref();
         let memory = fleet.controller_mib.map_or_else(|| "-".to_owned(), |mib| format!("{mib} MiB"));
         let figures = [
-            takeover.map(|it| it.told_seconds),
-            takeover.map(|it| it.without_controller_seconds),
-            fleet.deaths.as_ref().map(|it| it.led_seconds),
+            takeover.map(|takeover| takeover.told_seconds),
+            takeover.map(|takeover| takeover.without_controller_seconds),
+            fleet.deaths.as_ref().map(|deaths| deaths.led_seconds),
             fleet.slowest_restart().map(RestartFigures::seconds),
         ];
         let figures = figures.map(seconds).join(" | ");
@@ -57,7 +57,8 @@ pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), Failure> {
     let lines: Vec<_> = kinds.into_iter().map(|kind| (kind, points(fleets, kind))).collect();
     let all = || lines.iter().flat_map(|(_, points)| points.iter().copied());
     let span = |of: fn((f64, f64)) -> f64| {
-        let (least, most) = all().map(of).fold((f64::MAX, f64::MIN), |(least, most), it| (least.min(it), most.max(it)));
+        let (least, most) =
+            all().map(of).fold((f64::MAX, f64::MIN), |(least, most), value| (least.min(value), most.max(value)));
         least * 0.7..most * 1.5
     };
     if all().next().is_none() {
@@ -70,7 +71,7 @@ pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), Failure> {
             .margin(15)
             .x_label_area_size(45)
             .y_label_area_size(60)
-            .build_cartesian_2d(span(|it| it.0).log_scale(), span(|it| it.1).log_scale())?;
+            .build_cartesian_2d(span(|point| point.0).log_scale(), span(|point| point.1).log_scale())?;
         let million = |known: &f64| format!("{:.1} million", known / 1e6);
         let mesh = &mut chart.configure_mesh();
         mesh.x_desc("partitions times brokers")

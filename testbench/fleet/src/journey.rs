@@ -99,7 +99,7 @@ impl FleetMigration<'_> {
             status["driver_state"] == "WAIT_FOR_BROKERS" && seen == count
         };
         let since = Instant::now();
-        while !self.controllers.read_status().await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
+        while !self.controllers.read_status().await.is_ok_and(|status| status.is_none_or(|status| ready(&status))) {
             self.check_deadline(since, "the controllers wait for the takeover")?;
             sleep(ASK_EVERY).await;
         }
@@ -154,7 +154,8 @@ impl FleetMigration<'_> {
             // election of preferred leaders, it must be repeated, but that time does not belong to this step.
             let is_new = was_complete && self.brokers.image().position() != seen;
             known = known.or(is_new.then_some(found));
-            self.check_deadline(since, when).map_err(|failure| failure.whys(unaware.map(|it| it.to_string())))?;
+            self.check_deadline(since, when)
+                .map_err(|failure| failure.whys(unaware.map(|broker| broker.to_string())))?;
         }
     }
 
@@ -225,7 +226,7 @@ impl FleetMigration<'_> {
             self.wait_until("every broker knows the new controller", || self.are_governed(None)).await?;
             let heard = lost.elapsed().as_secs_f64();
             let known = self.wait_for_full_state("every broker is taken over").await?;
-            let began = ports.as_ref().and_then(|it| it.confirmed.get()).unwrap_or(registered);
+            let began = ports.as_ref().and_then(|ports| ports.confirmed.get()).unwrap_or(registered);
             Ok::<_, Failure>((heard, known.duration_since(began).as_secs_f64()))
         };
         let (proved_seconds, (without_controller_seconds, told_seconds)) = tokio::try_join!(proved, told)?;

@@ -99,7 +99,7 @@ impl OperatorConsole for FleetPorts<'_> {
     }
 
     fn print_event(&self, line: &str) {
-        self.work_seconds.set(self.confirmed.get().map(|it| it.elapsed().as_secs_f64()));
+        self.work_seconds.set(self.confirmed.get().map(|moment| moment.elapsed().as_secs_f64()));
         self.print(line);
     }
 

@@ -108,18 +108,24 @@ impl FleetReport {
         let deaths = self.deaths.as_ref();
         let restart = self.slowest_restart();
         [
-            ("takeover: until every broker has shown that it works", takeover.and_then(|it| it.proved_seconds)),
-            ("takeover: until every broker is up to date", takeover.map(|it| it.told_seconds)),
-            ("brokers without a controller meanwhile", takeover.map(|it| it.without_controller_seconds)),
-            ("  of that, the copy", takeover.and_then(|it| it.copy_seconds)),
+            (
+                "takeover: until every broker has shown that it works",
+                takeover.and_then(|takeover| takeover.proved_seconds),
+            ),
+            ("takeover: until every broker is up to date", takeover.map(|takeover| takeover.told_seconds)),
+            ("brokers without a controller meanwhile", takeover.map(|takeover| takeover.without_controller_seconds)),
+            ("  of that, the copy", takeover.and_then(|takeover| takeover.copy_seconds)),
             ("status", self.status_seconds),
             ("the report on the roll", self.roll_report_seconds),
-            ("the leading controller and a broker die: until another leads", deaths.map(|it| it.elected_seconds)),
-            ("  until every broker knows the new leader", deaths.map(|it| it.heard_seconds)),
-            ("  until every partition has a leader, and its brokers know it", deaths.map(|it| it.led_seconds)),
-            ("  until every broker reports it to its clients", deaths.map(|it| it.told_seconds)),
+            (
+                "the leading controller and a broker die: until another leads",
+                deaths.map(|deaths| deaths.elected_seconds),
+            ),
+            ("  until every broker knows the new leader", deaths.map(|deaths| deaths.heard_seconds)),
+            ("  until every partition has a leader, and its brokers know it", deaths.map(|deaths| deaths.led_seconds)),
+            ("  until every broker reports it to its clients", deaths.map(|deaths| deaths.told_seconds)),
             ("slowest restart of a broker, without its downtime", restart.map(RestartFigures::seconds)),
-            ("  of that, until the controllers unfence it", restart.map(|it| it.let_in_seconds)),
+            ("  of that, until the controllers unfence it", restart.map(|restart| restart.let_in_seconds)),
             ("finalize", self.finalize_seconds),
         ]
     }

@@ -64,7 +64,7 @@ impl DiskUsage {
             let found = match metadata.is_dir() {
                 true => Self::of(&entry.path()),
                 false => {
-                    let is_snapshot = entry.path().extension().is_some_and(|it| it == "checkpoint");
+                    let is_snapshot = entry.path().extension().is_some_and(|extension| extension == "checkpoint");
                     let snapshot = if is_snapshot { metadata.len() } else { 0 };
                     Self { bytes: metadata.len(), files: 1, snapshot }
                 }

@@ -24,23 +24,23 @@ impl BrokerProbe for SimPorts<'_> {
     }
 
     fn write_file(&self, file: &ConfigFile) {
-        self.with_broker(|it| it.state.file = file.clone());
+        self.with_broker(|broker| broker.state.file = file.clone());
     }
 
     fn fill_disk(&self) {
-        self.with_broker(|it| it.is_disk_full = true);
+        self.with_broker(|broker| broker.is_disk_full = true);
     }
 
     fn hold_stop(&self, is_held: bool) {
-        self.with_broker(|it| it.is_stop_held = is_held);
+        self.with_broker(|broker| broker.is_stop_held = is_held);
     }
 
     fn count_stops(&self) -> usize {
-        self.with_broker(|it| it.stops)
+        self.with_broker(|broker| broker.stops)
     }
 
     fn runs_new_release(&self) -> bool {
-        self.with_broker(|it| it.has_new_release)
+        self.with_broker(|broker| broker.has_new_release)
     }
 }
 

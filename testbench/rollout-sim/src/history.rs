@@ -40,7 +40,7 @@ pub struct RolloutHistory {
 /// The faults, mishaps, pieces of advice and successes that a history can have.
 pub fn list_event_kinds() -> Vec<String> {
     fn name_all(all: &[impl std::fmt::Debug]) -> Vec<String> {
-        all.iter().map(|it| format!("{it:?}")).collect()
+        all.iter().map(|kind| format!("{kind:?}")).collect()
     }
     [
         name_all(&CallFault::ALL),
@@ -129,7 +129,7 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
         broker.stop_time = TICK * [0, 0, 0, 5, 70][random.usize(..5)];
     }
     for _ in 0..random.u8(..5) {
-        world.borrow_mut().call_faults.extend(random.choice(CallFault::ALL).map(|it| (random.u64(..900), it)));
+        world.borrow_mut().call_faults.extend(random.choice(CallFault::ALL).map(|fault| (random.u64(..900), fault)));
     }
     let [operator, colleague] = ["operator", "colleague"].map(|name| SimOperator {
         world,
@@ -166,7 +166,7 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
     let strike = async {
         for _ in 0..of_mishaps.u8(..6) {
             sleep(Duration::from_millis(of_mishaps.u64(..100_000))).await;
-            of_mishaps.choice(MachineMishap::ALL).inspect(|it| it.strike(&mut world.borrow_mut()));
+            of_mishaps.choice(MachineMishap::ALL).inspect(|mishap| mishap.strike(&mut world.borrow_mut()));
         }
     };
     join3(work, meddle, strike).await;

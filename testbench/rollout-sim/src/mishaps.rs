@@ -71,29 +71,28 @@ impl MachineMishap {
             Self::BrokerCrash => world.brokers.get_mut(&id)?.process = None,
             // Once our program is being removed, nothing of ours can read which brokers Kafka's controllers hear.
             Self::Firewall => {
-                let broker = world
-                    .brokers
-                    .get_mut(&id)
-                    .filter(|it| it.mode() == Some(ProcessMode::Kraft) && world.quorum.phase < LogPhase::HandedOver)?;
+                let broker = world.brokers.get_mut(&id).filter(|broker| {
+                    broker.mode() == Some(ProcessMode::Kraft) && world.quorum.phase < LogPhase::HandedOver
+                })?;
                 broker.is_shut_out = true;
                 broker.fence();
             }
             Self::FullDisk => world.brokers.get_mut(&id)?.is_disk_full = true,
             Self::Edit => {
-                let broker = world.reach_broker(id).ok().filter(|it| !it.is_renaming())?;
+                let broker = world.reach_broker(id).ok().filter(|broker| !broker.is_renaming())?;
                 broker.append_line(&format!("{key}=1"));
                 broker.edits.insert(key);
             }
             Self::EditForKraftMode => world
                 .reach_broker(id)
                 .ok()
-                .filter(|it| !it.is_renaming() && it.state.file.is_for_kraft_mode())?
+                .filter(|broker| !broker.is_renaming() && broker.state.file.is_for_kraft_mode())?
                 .append_line(KRAFT_ONLY_LINE),
             Self::EditOfOldFile | Self::LostDropIn => {
-                let broker = world.brokers.get_mut(&id).filter(|it| {
-                    !it.is_off
-                        && !it.is_renaming()
-                        && it.state.unused_file.is_some()
+                let broker = world.brokers.get_mut(&id).filter(|broker| {
+                    !broker.is_off
+                        && !broker.is_renaming()
+                        && broker.state.unused_file.is_some()
                         && world.quorum.phase < LogPhase::HandedOver
                 })?;
                 if self == Self::LostDropIn {
@@ -109,8 +108,11 @@ impl MachineMishap {
             }
             Self::BrokerDeath | Self::ControllerDeath => {
                 world.cut_power(id);
-                world.brokers.entry(id).and_modify(|it| (it.is_dead, it.is_off) = (true, world.random.bool()));
-                world.quorum.machines.entry(id).and_modify(|it| it.is_dead = true);
+                world
+                    .brokers
+                    .entry(id)
+                    .and_modify(|broker| (broker.is_dead, broker.is_off) = (true, world.random.bool()));
+                world.quorum.machines.entry(id).and_modify(|machine| machine.is_dead = true);
             }
         }
         Some(())

@@ -45,29 +45,29 @@ impl SuccessClaim {
 
     /// This reads the world itself, and shares nothing with the survey.
     pub(crate) fn is_true(self, world: &SimWorld) -> bool {
-        let mut brokers = world.brokers.values().filter(|it| it.is_listed);
+        let mut brokers = world.brokers.values().filter(|broker| broker.is_listed);
         let mut controllers = world.quorum.machines.values();
         match self {
             Self::HasController => world.has_controller(),
             Self::IsMigrated => {
-                brokers.all(|it| {
-                    it.mode() == Some(ProcessMode::Kraft)
-                        && it.has_new_release
-                        && it.is_locked_out
-                        && it.state.kraft_file.is_none()
-                        && !it.is_shut_out
-                }) && controllers.all(|it| it.data_dir == DataDirState::KafkaInCharge && !it.has_program)
+                brokers.all(|broker| {
+                    broker.mode() == Some(ProcessMode::Kraft)
+                        && broker.has_new_release
+                        && broker.is_locked_out
+                        && broker.state.kraft_file.is_none()
+                        && !broker.is_shut_out
+                }) && controllers.all(|machine| machine.data_dir == DataDirState::KafkaInCharge && !machine.has_program)
             }
             Self::IsRolledBack => {
                 world.quorum.phase == LogPhase::Waiting
-                    && brokers.all(|it| {
-                        it.mode() == Some(ProcessMode::Plain)
-                            && !it.has_new_release
-                            && it.state.zookeeper_file.is_none()
-                            && !it.state.has_original_file
-                            && !it.state.has_leftovers
+                    && brokers.all(|broker| {
+                        broker.mode() == Some(ProcessMode::Plain)
+                            && !broker.has_new_release
+                            && broker.state.zookeeper_file.is_none()
+                            && !broker.state.has_original_file
+                            && !broker.state.has_leftovers
                     })
-                    && controllers.all(|it| it.data_dir == DataDirState::Absent && !it.has_program)
+                    && controllers.all(|machine| machine.data_dir == DataDirState::Absent && !machine.has_program)
             }
         }
     }

@@ -166,7 +166,8 @@ impl SimWorld {
             }
         }
         let whole = self.decisive.marker().is_some_and(|marker| {
-            let step = marker.chain.as_ref().is_some_and(|it| it.sync == SyncState::Done && it.batch_end.is_none());
+            let step =
+                marker.chain.as_ref().is_some_and(|chain| chain.sync == SyncState::Done && chain.batch_end.is_none());
             step && marker.position == self.log.image.position()
         });
         let done = status.state == DriverState::DualWrite && status.lag_records() == Some(0) && whole;

@@ -100,7 +100,7 @@ impl SimWorld {
         self.observe_log().await?;
         // Restoring takes longer than any session lives, so no earlier request is still on its way.
         let sessions: Vec<i64> = std::mem::take(&mut self.net.state().sessions).into_keys().collect();
-        sessions.into_iter().map(zk_session::SessionId).for_each(|it| self.net.zookeeper.expire(it));
+        sessions.into_iter().map(zk_session::SessionId).for_each(|session| self.net.zookeeper.expire(session));
         self.quorum.restore(metadata_core::id::Offset(i64::from(end)));
         let log = self.quorum.log();
         self.log = super::truth::LogTruth {

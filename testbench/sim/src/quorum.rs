@@ -250,7 +250,7 @@ impl SimQuorum {
             .members
             .get(&id)
             .and_then(|member| member.asked.front())
-            .is_some_and(|it| matches!(it, LogRequest::Append(..)))
+            .is_some_and(|request| matches!(request, LogRequest::Append(..)))
     }
 
     /// Carries out a member's oldest call.

@@ -48,7 +48,7 @@ pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
         random += 1;
     }
     let swept = random.min(sweep.len());
-    let missing = Vec::from_iter(list_event_kinds().into_iter().filter(|it| !coverage.contains_key(it)));
+    let missing = Vec::from_iter(list_event_kinds().into_iter().filter(|kind| !coverage.contains_key(kind)));
     let summary = format!(
         "{random} random histories from seed {first_seed} on, and {swept} of the {} with one fault at one call: no violations",
         sweep.len()

@@ -149,7 +149,9 @@ impl ZkSession for SimSession {
         let places: Option<Vec<usize>> =
             reads.iter().map(|read| CLAIMED_NODES.iter().position(|node| *node == read.path())).collect();
         let first_reads = places.as_ref().and_then(|places| {
-            (0..CLAIMED_NODES.len()).map(|node| places.iter().position(|it| *it == node)).collect::<Option<Vec<_>>>()
+            (0..CLAIMED_NODES.len())
+                .map(|node| places.iter().position(|place| *place == node))
+                .collect::<Option<Vec<_>>>()
         });
         let answer = self.request(|session| session.multi_read(reads));
         let Some((places, first_reads)) = places.zip(first_reads) else { return answer };

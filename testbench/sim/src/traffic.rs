@@ -232,16 +232,18 @@ impl SimWorld {
             comparison.map_err(|error| Failure::failed(format!("ZooKeeper can't be compared: {error}")))?;
         self.net.state().trace.tick("comparisons");
         // Only a sync repairs znodes that other clients created and that no batch concerns.
-        let strange = |it: &EntityDifference| {
+        let strange = |difference: &EntityDifference| {
             // ZooKeeper decides these settings while there are two writers; the result is checked at the end.
             let is_undecided = self.writers.is_some()
-                && (ZnodeKind::of(&it.entity).is_setting() || writers::is_brokers_topic(&it.entity));
+                && (ZnodeKind::of(&difference.entity).is_setting() || writers::is_brokers_topic(&difference.entity));
             // Ids that were given out during the copy are only picked up by the sync.
-            let given_meanwhile = by == ComparisonCause::Copy && it.entity == path::PRODUCER_IDS;
-            is_undecided || given_meanwhile || (it.expected.is_none() && self.foreign.contains(&it.entity))
+            let given_meanwhile = by == ComparisonCause::Copy && difference.entity == path::PRODUCER_IDS;
+            is_undecided
+                || given_meanwhile
+                || (difference.expected.is_none() && self.foreign.contains(&difference.entity))
         };
         let differences: Vec<EntityDifference> =
-            comparison.differences.iter().filter(|it| !strange(it)).cloned().collect();
+            comparison.differences.iter().filter(|difference| !strange(difference)).cloned().collect();
         let tolerated = comparison.differences.len() - differences.len();
         let divergent = comparison.total().divergent - u64::try_from(tolerated).unwrap_or_default();
         let step = WholeStep {

@@ -352,7 +352,7 @@ impl SimWorld {
             return Ok(());
         }
         let deadline = Instant::now() + ANSWERED_WITHIN;
-        while self.writers.as_ref().is_some_and(|it| !it.brokers.is_empty() || !it.clients.is_empty()) {
+        while self.writers.as_ref().is_some_and(|writers| !writers.brokers.is_empty() || !writers.clients.is_empty()) {
             if Instant::now() > deadline {
                 self.report_violation("MIG-15", "a client was not answered although the faults are over");
                 return Ok(());

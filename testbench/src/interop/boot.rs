@@ -260,9 +260,11 @@ async fn find_leaderless(address: &str, absent: NodeId) -> Result<Vec<String>, F
         let seen = read_partitions(address)
             .await
             .map_err(|why| Failure::failed("a broker reports no partitions").because(&why))?;
-        let stand_still = |it: &&PartitionMetadata| it.leader.is_none() && it.replicas.iter().any(|id| *id != absent.0);
+        let stand_still = |partition: &&PartitionMetadata| {
+            partition.leader.is_none() && partition.replicas.iter().any(|id| *id != absent.0)
+        };
         let found: Vec<_> =
-            seen.iter().filter(stand_still).map(|it| format!("without broker {absent}: {it}")).collect();
+            seen.iter().filter(stand_still).map(|partition| format!("without broker {absent}: {partition}")).collect();
         if (found.is_empty() && !seen.is_empty()) || tokio::time::Instant::now() > deadline {
             return Ok(found);
         }

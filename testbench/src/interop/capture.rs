@@ -161,10 +161,10 @@ fn protect_znodes(run: &ScenarioRun, setup: ClusterSetup) -> Result<ClusterSetup
 async fn upgrade(lab: &InteropLab, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
     lab.note(format_args!("upgrading its brokers to Kafka {}", kafka.release()));
-    let running: Vec<_> = cluster.brokers.iter().filter(|it| it.is_started()).map(|it| it.id).collect();
+    let running: Vec<_> = cluster.brokers.iter().filter(|broker| broker.is_started()).map(|broker| broker.id).collect();
     // All at once, because the protocol between brokers changes with the release.
     cluster.stop_brokers().await?;
-    for broker in cluster.brokers.iter_mut().filter(|it| running.contains(&it.id)) {
+    for broker in cluster.brokers.iter_mut().filter(|broker| running.contains(&broker.id)) {
         broker.zookeeper_mode_release = kafka.clone();
         broker.start().await?;
     }

@@ -37,7 +37,7 @@ struct CombinedNodes<'a> {
 
 impl<'a> CombinedNodes<'a> {
     fn new(cluster: &TestCluster<'a>) -> Result<Self, Failure> {
-        let old_settings = Vec::from_iter(cluster.brokers.iter().map(|it| it.settings.clone()));
+        let old_settings = Vec::from_iter(cluster.brokers.iter().map(|broker| broker.settings.clone()));
         let addresses: Vec<_> = old_settings
             .iter()
             .map(|_| Ok(format!("localhost:{}", reserve_port()?)))
@@ -74,7 +74,7 @@ impl<'a> CombinedNodes<'a> {
         let secrets = BrokerConfig::from(self.old_settings[id].clone()).without_zookeeper();
         let mut new = Properties::new();
         let lines = exported["proposed"][format!("node {id}")].as_array().into_iter().flatten();
-        for (key, value) in lines.filter_map(|it| it.as_str()?.split_once('=')) {
+        for (key, value) in lines.filter_map(|line| line.as_str()?.split_once('=')) {
             let value = secrets.get(key).filter(|_| value == "[redacted]").unwrap_or(value);
             new.set(key, value.replace(PASSWORD_PLACEHOLDER, "nodes-secret"));
         }

@@ -241,7 +241,7 @@ impl ControllersLogin {
             return self.by_issuer(caller);
         }
         let module = jaas::parse(file.get(USERS_AT_CONTROLLERS).unwrap_or_default()).map_err(Failure::from_error)?;
-        let [user, password] = ["username", "password"].map(|it| module.options.get(it).map_or("", String::as_str));
+        let [user, password] = ["username", "password"].map(|key| module.options.get(key).map_or("", String::as_str));
         // To protect the passwords, `init` gives that listener TLS even if the brokers have none.
         let authorities = self.authorities().or_else(|| file.get(TRUSTSTORE_AT_CONTROLLERS).map(PathBuf::from));
         self.by_password(caller, (user, password), authorities)

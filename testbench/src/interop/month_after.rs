@@ -10,10 +10,11 @@ impl Runbook {
     /// The blocks in this language below a heading.
     pub(super) fn list_blocks(&self, heading: &str, language: &str) -> Result<Vec<String>, Failure> {
         let missing = || Failure::failed(format!("the runbook has no {language} below \"{heading}\""));
-        let section = self.0.split("\n## ").find(|it| it.starts_with(heading)).ok_or_else(missing)?;
+        let section = self.0.split("\n## ").find(|section| section.starts_with(heading)).ok_or_else(missing)?;
         let opening = format!("```{language}\n");
-        let blocks =
-            Vec::from_iter(section.split(&opening).skip(1).filter_map(|it| it.split("```").next()).map(str::to_owned));
+        let blocks = Vec::from_iter(
+            section.split(&opening).skip(1).filter_map(|block| block.split("```").next()).map(str::to_owned),
+        );
         if blocks.is_empty() { Err(missing()) } else { Ok(blocks) }
     }
 

@@ -155,7 +155,7 @@ impl<'a> SourceCluster<'a> {
             findings.add_problem("a dry run wrote something");
         }
         let aside = self.cluster.run.folder.join("aside");
-        let lacks_topic_ids = tried["without_topic_id"].as_array().is_some_and(|it| !it.is_empty());
+        let lacks_topic_ids = tried["without_topic_id"].as_array().is_some_and(|topics| !topics.is_empty());
         let (status, alone) = run_for_output(self.build_command(&aside, &[])?).await?;
         if status.code() != Some(if lacks_topic_ids { 3 } else { 0 }) {
             findings.add_problem(format!(
@@ -188,7 +188,7 @@ impl<'a> SourceCluster<'a> {
         // Only the reason for a formatted directory names the cluster that it belongs to.
         let names = [dir.display().to_string(), again["cluster_id"].as_str().unwrap_or_default().to_owned()];
         let is_named =
-            cluster::list_texts(&again["reasons"]).iter().any(|it| names.iter().all(|name| it.contains(name)));
+            cluster::list_texts(&again["reasons"]).iter().any(|reason| names.iter().all(|name| reason.contains(name)));
         if status.code() != Some(3) || !is_named {
             findings.add_problem(format!("a second export into the same directory was not refused: {again}"));
         }

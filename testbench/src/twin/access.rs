@@ -74,7 +74,13 @@ impl AccessProbe {
                 let topic = CreatableTopic::default().with_name(topic_name("probe"));
                 let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
                 let request = CreateTopicsRequest::default().with_topics(topics).with_validate_only(true);
-                connection.ask(&request, 5).await.map_err(Failure::from_error)?.topics.first().map(|it| it.error_code)
+                connection
+                    .ask(&request, 5)
+                    .await
+                    .map_err(Failure::from_error)?
+                    .topics
+                    .first()
+                    .map(|topic| topic.error_code)
             }
             Self::ChangeBrokerConfig => {
                 let request = change_of_all_brokers("log.retention.ms", "172800000").with_validate_only(true);
@@ -84,7 +90,7 @@ impl AccessProbe {
                     .map_err(Failure::from_error)?
                     .responses
                     .first()
-                    .map(|it| it.error_code)
+                    .map(|topic| topic.error_code)
             }
             Self::ListReassignments => {
                 let request = ListPartitionReassignmentsRequest::default().with_topics(None);
@@ -97,7 +103,13 @@ impl AccessProbe {
                 let topics = vec![MetadataRequestTopic::default().with_name(Some(topic_name("first")))];
                 let request =
                     MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
-                connection.ask(&request, 9).await.map_err(Failure::from_error)?.topics.first().map(|it| it.error_code)
+                connection
+                    .ask(&request, 9)
+                    .await
+                    .map_err(Failure::from_error)?
+                    .topics
+                    .first()
+                    .map(|topic| topic.error_code)
             }
             Self::DeleteRecords => {
                 let topic = DeleteRecordsTopic::default().with_name(topic_name("first"));
@@ -106,7 +118,7 @@ impl AccessProbe {
                     .ask(&DeleteRecordsRequest::default().with_topics(topics), 1)
                     .await
                     .map_err(Failure::from_error)?;
-                response.topics.first().and_then(|it| it.partitions.first()).map(|it| it.error_code)
+                response.topics.first().and_then(|topic| topic.partitions.first()).map(|partition| partition.error_code)
             }
         })
     }
@@ -116,7 +128,7 @@ impl AccessProbe {
 /// refusal, and so does `NOT_CONTROLLER`, after which a client asks another server.
 pub(super) async fn find_granted(server: &ServerListeners) -> BTreeSet<String> {
     use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
-    let refusals = [ClusterAuthorizationFailed, TopicAuthorizationFailed, NotController].map(|it| it.code());
+    let refusals = [ClusterAuthorizationFailed, TopicAuthorizationFailed, NotController].map(|error| error.code());
     let users = server.with_scram.iter().flat_map(|address| [(Some("alice"), address), (Some("bob"), address)]);
     let mut granted = BTreeSet::new();
     for (user, address) in users.chain([(None, &server.without_login)]) {

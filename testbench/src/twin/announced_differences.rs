@@ -80,7 +80,10 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::UntilTheLastRestart,
         text: "Brokers in ZooKeeper mode list the leading controller as one more broker. It has no partitions. Monitoring that \
                counts brokers sees one too many.",
-        covers: |it, _| it.question == "cluster: brokers" && it.migrated.replace(", 3000]", "]") == it.reference,
+        covers: |difference, _| {
+            difference.question == "cluster: brokers"
+                && difference.migrated.replace(", 3000]", "]") == difference.reference
+        },
     },
     AnnouncedDifference {
         name: "requests that must be repeated",
@@ -88,8 +91,9 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`. Repeat it; \
                Kafka's Java client does that by itself, except for elections. In librdkafka it may fail with `_DESTROY_BROKER`, \
                and have been carried out all the same, as after a timeout ([how often](../guides/kafka-4.md#admin-clients-half-way)).",
-        covers: |it, _| {
-            it.about() == "first answer" && it.migrated == "NOT_CONTROLLER" || it.migrated == CONNECTION_DROPPED
+        covers: |difference, _| {
+            difference.about() == "first answer" && difference.migrated == "NOT_CONTROLLER"
+                || difference.migrated == CONNECTION_DROPPED
         },
     },
     AnnouncedDifference {
@@ -98,19 +102,19 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         text: "With a principal builder of your own, only the users that you name can create and delete topics, add and move partitions, \
                elect leaders, and change SCRAM users. Other users get the error for a missing right, and in librdkafka their changes of \
                configs and ACLs time out ([plug-ins.md](../guides/plug-ins.md)).",
-        covers: |it, when| {
+        covers: |difference, when| {
             let is_refused = match when.request {
                 Some(TwinRequest::AlterConfig { .. } | TwinRequest::AlterAcl { .. }) => {
-                    it.asker == "Librdkafka" && it.migrated == TIMED_OUT
+                    difference.asker == "Librdkafka" && difference.migrated == TIMED_OUT
                 }
                 Some(request)
                     if request.changes_partitions() || matches!(request, TwinRequest::AlterPassword { .. }) =>
                 {
-                    it.migrated.ends_with("_AUTHORIZATION_FAILED")
+                    difference.migrated.ends_with("_AUTHORIZATION_FAILED")
                 }
                 _ => false,
             };
-            when.has_builder && it.about().ends_with("answer") && is_refused
+            when.has_builder && difference.about().ends_with("answer") && is_refused
         },
     },
     AnnouncedDifference {
@@ -118,13 +122,15 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::UntilFinalize,
         text: "Deletions, reassignments and elections that a tool writes into ZooKeeper are not carried out. `status` names each, \
                with the command that does the same ([duties.md](../evidence/duties.md#requests-of-old-tools)).",
-        covers: |it, _| it.question == "ZooKeeper: request" && it.migrated == "named by status",
+        covers: |difference, _| difference.question == "ZooKeeper: request" && difference.migrated == "named by status",
     },
     AnnouncedDifference {
         name: "delete /controller",
         period: DifferencePeriod::UntilFinalize,
         text: "`delete /controller` fails. To get another controller, restart the leading one ([claim.md](../design/claim.md#if-controller-was-deleted)).",
-        covers: |it, _| it.question == "ZooKeeper: delete /controller" && it.migrated == "refused",
+        covers: |difference, _| {
+            difference.question == "ZooKeeper: delete /controller" && difference.migrated == "refused"
+        },
     },
     AnnouncedDifference {
         name: "topics while a broker is down",
@@ -133,41 +139,42 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
                that is out of sync until it is back: with three brokers, one of them down, a topic with three replicas used to be \
                refused. A deleted topic is gone at once, and if that broker runs in KRaft mode, its name can be used again too. A partition with no running replica at all is refused, where \
                it used to be created without a leader, and so is a replica on a broker that has never run.",
-        covers: |it, when| {
+        covers: |difference, when| {
             let before =
                 [TIMED_OUT, "INVALID_REPLICATION_FACTOR", "INVALID_REPLICA_ASSIGNMENT", "TOPIC_ALREADY_EXISTS"];
-            let is_now = it.migrated.starts_with("OK")
-                || it.reference == TIMED_OUT && it.migrated == "INVALID_REPLICA_ASSIGNMENT";
+            let is_now = difference.migrated.starts_with("OK")
+                || difference.reference == TIMED_OUT && difference.migrated == "INVALID_REPLICA_ASSIGNMENT";
             // A creation that is only validated does not wait for leaders, so it used to succeed.
             let has_single_replica = matches!(
                 when.request,
                 Some(TwinRequest::CreateTopic { assignment, validate_only: true, .. })
                     if assignment.iter().any(|replicas| replicas.len() == 1)
             );
-            let is_refused_now =
-                has_single_replica && it.reference.starts_with("OK") && it.migrated == "INVALID_REPLICA_ASSIGNMENT";
+            let is_refused_now = has_single_replica
+                && difference.reference.starts_with("OK")
+                && difference.migrated == "INVALID_REPLICA_ASSIGNMENT";
             when.fault.is_some()
                 && when.request.is_some_and(TwinRequest::changes_partitions)
-                && (before.contains(&it.reference.as_str()) && is_now || is_refused_now)
+                && (before.contains(&difference.reference.as_str()) && is_now || is_refused_now)
         },
     },
     AnnouncedDifference {
         name: "partitions during a reassignment",
         period: DifferencePeriod::FromGo,
         text: "Partitions can be added to a topic that is being reassigned. That used to fail with `REASSIGNMENT_IN_PROGRESS`.",
-        covers: |it, when| {
+        covers: |difference, when| {
             matches!(when.request, Some(TwinRequest::AddPartitions { .. }))
-                && it.reference == "REASSIGNMENT_IN_PROGRESS"
-                && (it.migrated == "OK" || is_invalid(&it.migrated))
+                && difference.reference == "REASSIGNMENT_IN_PROGRESS"
+                && (difference.migrated == "OK" || is_invalid(&difference.migrated))
         },
     },
     AnnouncedDifference {
         name: "zero or negative quotas",
         period: DifferencePeriod::FromGo,
         text: "A quota of zero or less is refused; only brokers in ZooKeeper mode still accept it. To lift a quota, delete it.",
-        covers: |it, when| {
+        covers: |difference, when| {
             matches!(when.request, Some(TwinRequest::AlterQuota { value: Some("-1"), .. }))
-                && it.migrated == "INVALID_REQUEST"
+                && difference.migrated == "INVALID_REQUEST"
         },
     },
     AnnouncedDifference {
@@ -176,14 +183,14 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         text: "A request that was refused before is still refused, but KRaft checks it in a different order. For example, a topic with \
                too many replicas and an invalid config gets `INVALID_CONFIG` instead of `INVALID_REPLICATION_FACTOR`, \
                and adding to a list in a config that does not exist gets `INVALID_CONFIG` instead of `UNKNOWN_SERVER_ERROR`.",
-        covers: |it, when| {
+        covers: |difference, when| {
             // A user without the right must not get as far as the other checks.
-            let is_refused = is_invalid(&it.migrated) || it.migrated.ends_with("_AUTHORIZATION_FAILED");
+            let is_refused = is_invalid(&difference.migrated) || difference.migrated.ends_with("_AUTHORIZATION_FAILED");
             let edits_a_list =
                 matches!(when.request, Some(TwinRequest::AlterConfig { operation: "APPEND" | "SUBTRACT", .. }));
-            let was_internal_error = ["UNKNOWN_SERVER_ERROR", "UNKNOWN"].contains(&it.reference.as_str());
-            when.request.is_some() && is_invalid(&it.reference) && is_refused
-                || edits_a_list && was_internal_error && it.migrated == "INVALID_CONFIG"
+            let was_internal_error = ["UNKNOWN_SERVER_ERROR", "UNKNOWN"].contains(&difference.reference.as_str());
+            when.request.is_some() && is_invalid(&difference.reference) && is_refused
+                || edits_a_list && was_internal_error && difference.migrated == "INVALID_CONFIG"
         },
     },
     AnnouncedDifference {
@@ -191,12 +198,12 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::WithKafka4,
         text: "Topics no longer show `message.format.version`, `message.downconversion.enable` and \
                `message.timestamp.difference.max.ms`, and show some new configs with their defaults.",
-        covers: |it, _| {
+        covers: |difference, _| {
             let removed =
                 ["message.format.version", "message.downconversion.enable", "message.timestamp.difference.max.ms"];
-            it.about().strip_prefix("config ").is_some_and(|key| {
-                removed.contains(&key) && it.migrated == ABSENT
-                    || it.reference == ABSENT && it.migrated.ends_with(" from DEFAULT_CONFIG")
+            difference.about().strip_prefix("config ").is_some_and(|key| {
+                removed.contains(&key) && difference.migrated == ABSENT
+                    || difference.reference == ABSENT && difference.migrated.ends_with(" from DEFAULT_CONFIG")
             })
         },
     },
@@ -204,9 +211,9 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         name: "lists of transactions",
         period: DifferencePeriod::WithKafka4,
         text: "Clients can list and describe transactions, which Kafka 2.8 refuses as unsupported.",
-        covers: |it, when| {
-            let is_new = it.subject().starts_with("transaction ") && it.reference == ABSENT;
-            when.from == TestedRelease::V2_8 && (is_new || it.question == "cluster: error for transactions")
+        covers: |difference, when| {
+            let is_new = difference.subject().starts_with("transaction ") && difference.reference == ABSENT;
+            when.from == TestedRelease::V2_8 && (is_new || difference.question == "cluster: error for transactions")
         },
     },
     AnnouncedDifference {
@@ -215,12 +222,14 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         text: "Topics show the same limits as before, now as settings of the broker, so `kafka-topics.sh --describe` lists them. Its new file [keeps the old default](../guides/kafka-4.md#defaults) of \
                `log.message.timestamp.after.max.ms`, and has that and `log.message.timestamp.before.max.ms` in place of \
                `log.message.timestamp.difference.max.ms`.",
-        covers: |it, _| {
+        covers: |difference, _| {
             let limits = ["config message.timestamp.before.max.ms", "config message.timestamp.after.max.ms"];
             // Releases before 3.6 have neither.
-            let is_new = it.reference == ABSENT && it.migrated == format!("{} from STATIC_BROKER_CONFIG", i64::MAX);
-            limits.contains(&it.about())
-                && (is_new || it.reference.replace("DEFAULT_CONFIG", "STATIC_BROKER_CONFIG") == it.migrated)
+            let is_new = difference.reference == ABSENT
+                && difference.migrated == format!("{} from STATIC_BROKER_CONFIG", i64::MAX);
+            limits.contains(&difference.about())
+                && (is_new
+                    || difference.reference.replace("DEFAULT_CONFIG", "STATIC_BROKER_CONFIG") == difference.migrated)
         },
     },
     AnnouncedDifference {
@@ -228,12 +237,14 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::WithKafka4,
         text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `migrate` raises it to that. \
                A topic with such a `segment.bytes` is a blocker, and you must raise that yourself.",
-        covers: |it, _| {
-            let before =
-                it.reference.strip_suffix(" from STATIC_BROKER_CONFIG").and_then(|bytes| bytes.parse::<u32>().ok());
-            it.about() == "config segment.bytes"
-                && it.migrated == "1048576 from STATIC_BROKER_CONFIG"
-                && before.is_some_and(|it| it < 1 << 20)
+        covers: |difference, _| {
+            let before = difference
+                .reference
+                .strip_suffix(" from STATIC_BROKER_CONFIG")
+                .and_then(|bytes| bytes.parse::<u32>().ok());
+            difference.about() == "config segment.bytes"
+                && difference.migrated == "1048576 from STATIC_BROKER_CONFIG"
+                && before.is_some_and(|bytes| bytes < 1 << 20)
         },
     },
     AnnouncedDifference {
@@ -242,15 +253,15 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         text: "If a follower's disk fails and its broker goes on with other disks, writes with `acks=all` wait until \
                `replica.lag.time.max.ms` (30 seconds) has passed, because the leader still expects that follower back. Previously, \
                writes resumed immediately. A producer that gives up sooner, and whose application sends the message again, writes it twice.",
-        covers: |it, when| {
+        covers: |difference, when| {
             fn without_repetitions(messages: &str) -> Vec<&str> {
                 let mut seen = BTreeSet::new();
                 messages.trim_matches(['[', ']']).split(", ").filter(|message| seen.insert(*message)).collect()
             }
             when.fault == Some(BrokerFault::FailedDisk)
-                && matches!(when.request, Some(request @ TwinRequest::Produce { .. }) if request.subject() == it.subject())
-                && it.about().starts_with("messages of")
-                && without_repetitions(&it.migrated) == without_repetitions(&it.reference)
+                && matches!(when.request, Some(request @ TwinRequest::Produce { .. }) if request.subject() == difference.subject())
+                && difference.about().starts_with("messages of")
+                && without_repetitions(&difference.migrated) == without_repetitions(&difference.reference)
         },
     },
     AnnouncedDifference {
@@ -259,11 +270,11 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         text: "A reassignment can end, and remove the old replicas, while a replica that stays is out of sync; it used to wait for \
                that one. So don't move partitions while one of their brokers is down. Until it ends, a description of the \
                topic lists the replicas that leave by broker id, not in their former order.",
-        covers: |it, when| {
+        covers: |difference, when| {
             let about_replicas = ["ISR of", "leader of", "reassignment of", "replicas "];
             when.fault.is_some()
-                && matches!(when.request, Some(request @ TwinRequest::Reassign { .. }) if request.subject() == it.subject())
-                && about_replicas.iter().any(|start| it.about().starts_with(start))
+                && matches!(when.request, Some(request @ TwinRequest::Reassign { .. }) if request.subject() == difference.subject())
+                && about_replicas.iter().any(|start| difference.about().starts_with(start))
         },
     },
     AnnouncedDifference {
@@ -271,12 +282,18 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::FromTheHandOver,
         text: "If the partitions of a topic have different numbers of replicas, new partitions must have as many replicas \
                as an arbitrary existing one; that used to be partition 0. Give all partitions the same number before you add some.",
-        covers: |it, when| {
+        covers: |difference, when| {
             let Some(request @ TwinRequest::AddPartitions { topic, .. }) = when.request else { return false };
-            let sizes = when.partitions.iter().filter(|it| it.topic == *topic).map(|it| it.replicas.len());
-            let is_about_replicas = it.about().starts_with("replicas ")
-                || [&it.reference, &it.migrated].iter().any(|answer| *answer == "INVALID_REPLICA_ASSIGNMENT");
-            request.subject() == it.subject() && is_about_replicas && sizes.collect::<BTreeSet<_>>().len() > 1
+            let sizes = when
+                .partitions
+                .iter()
+                .filter(|partition| partition.topic == *topic)
+                .map(|partition| partition.replicas.len());
+            let is_about_replicas = difference.about().starts_with("replicas ")
+                || [&difference.reference, &difference.migrated]
+                    .iter()
+                    .any(|answer| *answer == "INVALID_REPLICA_ASSIGNMENT");
+            request.subject() == difference.subject() && is_about_replicas && sizes.collect::<BTreeSet<_>>().len() > 1
         },
     },
     AnnouncedDifference {
@@ -284,22 +301,24 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::AfterTheUpgrade,
         text: "`min.insync.replicas` in the brokers' files no longer has any effect, and can't be set for single brokers \
                ([what to do](#mininsyncreplicas-in-kafka-4)).",
-        covers: |it, when| {
+        covers: |difference, when| {
             if let Some(TwinRequest::AlterConfig { resource: "BROKER", name, operation, key, .. }) = when.request {
                 let is_forbidden = match (name.is_empty(), *key == "min.insync.replicas") {
                     (true, true) => *operation == "DELETE",
                     (true, false) => *operation == "REPLACE",
                     (false, is_named) => is_named && *operation != "DELETE",
                 };
-                if is_forbidden && it.about() == "answer" && it.migrated == "INVALID_CONFIG" {
+                if is_forbidden && difference.about() == "answer" && difference.migrated == "INVALID_CONFIG" {
                     return true;
                 }
             }
-            let value = it.migrated.strip_suffix("DYNAMIC_DEFAULT_BROKER_CONFIG");
+            let value = difference.migrated.strip_suffix("DYNAMIC_DEFAULT_BROKER_CONFIG");
             // The topics show whether the value is the same.
-            let was_no_default = it.reference == ABSENT || it.reference.ends_with(" from DYNAMIC_BROKER_CONFIG");
-            let is_same = |value| it.reference.starts_with(value) || it.subject() == "brokers" && was_no_default;
-            it.about().starts_with("config min.insync.replicas") && value.is_some_and(is_same)
+            let was_no_default =
+                difference.reference == ABSENT || difference.reference.ends_with(" from DYNAMIC_BROKER_CONFIG");
+            let is_same =
+                |value| difference.reference.starts_with(value) || difference.subject() == "brokers" && was_no_default;
+            difference.about().starts_with("config min.insync.replicas") && value.is_some_and(is_same)
         },
     },
     AnnouncedDifference {
@@ -307,11 +326,11 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::AfterTheUpgrade,
         text: "A partition without a leader shows an empty ISR, where it used to show its last replica. Kafka remembers that one as an \
                eligible leader replica (KIP-966).",
-        covers: |it, when| {
+        covers: |difference, when| {
             when.fault.is_some()
-                && it.about().starts_with("ISR of")
-                && it.migrated == "[]"
-                && !it.reference.contains(',')
+                && difference.about().starts_with("ISR of")
+                && difference.migrated == "[]"
+                && !difference.reference.contains(',')
         },
     },
 ];
@@ -323,15 +342,17 @@ fn is_invalid(answer: &str) -> bool {
 
 /// The name of the explanation for a difference, if it has one.
 pub(super) fn explain(difference: &AnswerDifference, circumstances: &DifferenceContext<'_>) -> Option<&'static str> {
-    let applies = |it: &&AnnouncedDifference| {
-        it.period.stages().contains(&circumstances.stage) && (it.covers)(difference, circumstances)
+    let applies = |announced: &&AnnouncedDifference| {
+        announced.period.stages().contains(&circumstances.stage) && (announced.covers)(difference, circumstances)
     };
-    EXPLANATIONS.iter().find(applies).map(|it| it.name)
+    EXPLANATIONS.iter().find(applies).map(|announced| announced.name)
 }
 
 /// The table of docs/reference/what-changes.md.
 pub(crate) fn differences_as_markdown() -> String {
-    let row = |it: &AnnouncedDifference| format!("| {} | {} | {} |\n", it.name, it.period.in_words(), it.text);
+    let row = |announced: &AnnouncedDifference| {
+        format!("| {} | {} | {} |\n", announced.name, announced.period.in_words(), announced.text)
+    };
     format!(
         "| what | when | what is different |\n| --- | --- | --- |\n{}",
         EXPLANATIONS.iter().map(row).collect::<String>()

@@ -29,19 +29,22 @@ pub(super) async fn read_settings(
     };
     let configs = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
     for topic in broker.ask(&configs, 2).await?.results {
-        let own = topic.configs.iter().filter(|it| it.config_source == OWN_CONFIG);
-        lines.extend(own.map(|it| format!("{} of {} is {:?}", it.name, topic.resource_name, it.value)));
+        let own = topic.configs.iter().filter(|config| config.config_source == OWN_CONFIG);
+        lines.extend(own.map(|config| format!("{} of {} is {:?}", config.name, topic.resource_name, config.value)));
     }
     for on in broker.ask(&describe_all(), 1).await?.resources {
         lines.extend(
-            on.acls.iter().map(|it| format!("{it:?} on {:?}", (on.resource_type, on.pattern_type, &on.resource_name))),
+            on.acls
+                .iter()
+                .map(|acl| format!("{acl:?} on {:?}", (on.resource_type, on.pattern_type, &on.resource_name))),
         );
     }
     for quota in broker.ask(&DescribeClientQuotasRequest::default(), 0).await?.entries.unwrap_or_default() {
-        lines.extend(quota.values.iter().map(|it| format!("{} of {:?} is {}", it.key, quota.entity, it.value)));
+        lines
+            .extend(quota.values.iter().map(|value| format!("{} of {:?} is {}", value.key, quota.entity, value.value)));
     }
     for user in broker.ask(&DescribeUserScramCredentialsRequest::default().with_users(None), 0).await?.results {
-        lines.extend(user.credential_infos.iter().map(|it| format!("{} has {it:?}", user.user)));
+        lines.extend(user.credential_infos.iter().map(|credential| format!("{} has {credential:?}", user.user)));
     }
     Ok(lines)
 }

@@ -35,7 +35,7 @@ impl AnswerDifference {
 
     pub(super) fn all_between(asker: &str, answers: [&AnswerMap; 2]) -> Vec<Self> {
         let questions: BTreeSet<&String> = answers.into_iter().flat_map(AnswerMap::keys).collect();
-        let to = |question: &String| answers.map(|it| it.get(question).map_or(ABSENT, String::as_str));
+        let to = |question: &String| answers.map(|side| side.get(question).map_or(ABSENT, String::as_str));
         questions.into_iter().filter_map(|question| Self::between(asker, question, to(question))).collect()
     }
 
@@ -90,7 +90,10 @@ mod tests {
         let reference = answers([("a: same", "1"), ("b: other", "1"), ("c: lost", "1")]);
         let migrated = answers([("a: same", "1"), ("b: other", "2"), ("d: new", "2")]);
         let found = AnswerDifference::all_between("Java", [&reference, &migrated]);
-        let found: Vec<_> = found.iter().map(|it| (it.subject(), &*it.reference, &*it.migrated)).collect();
+        let found: Vec<_> = found
+            .iter()
+            .map(|difference| (difference.subject(), &*difference.reference, &*difference.migrated))
+            .collect();
         assert_eq!(found, [("b", "1", "2"), ("c", "1", ABSENT), ("d", ABSENT, "2")]);
     }
 

@@ -99,7 +99,7 @@ impl TwinCluster<'_> {
                 return Ok(());
             }
             BrokerFault::Stopped | BrokerFault::Killed => {}
-            BrokerFault::Emptied => self.broker(broker).log_dirs.iter().try_for_each(|it| empty_directory(it))?,
+            BrokerFault::Emptied => self.broker(broker).log_dirs.iter().try_for_each(|dir| empty_directory(dir))?,
             BrokerFault::FailedDisk => {
                 self.broker(broker).stop().await?;
                 let disk = self.broker(broker).log_dirs[1].clone();
@@ -126,14 +126,14 @@ impl TwinCluster<'_> {
     async fn fail_disk(&mut self, broker: i32, assigned: &[PartitionMetadata]) -> Result<BTreeSet<String>, Failure> {
         let disks = self.broker(broker).log_dirs.clone();
         let mut wanted = Vec::new();
-        for it in assigned.iter().filter(|it| it.replicas.contains(&broker)) {
+        for it in assigned.iter().filter(|partition| partition.replicas.contains(&broker)) {
             let disk = &disks[usize::from(it.partition % 2 == 0)];
             let topic = it.topic.clone();
             let directory = disk.display().to_string();
             self.require(&TwinRequest::MoveReplica { topic, partition: it.partition, broker, directory }).await?;
             wanted.push(disk.join(directory_name(it)));
         }
-        wait_until("the replicas are on their disks", async || wanted.iter().all(|it| it.exists())).await?;
+        wait_until("the replicas are on their disks", async || wanted.iter().all(|dir| dir.exists())).await?;
         sleep(DISKS_REPORTED_WITHIN).await;
         let disk = &disks[1];
         let paths = list_entries(&disks[1])?;
@@ -146,10 +146,10 @@ impl TwinCluster<'_> {
 
     fn list_segments(&mut self, broker: i32, of: &[PartitionMetadata]) -> Result<Vec<PathBuf>, Failure> {
         let mut files = Vec::new();
-        for partition in of.iter().filter(|it| it.replicas.contains(&broker)) {
+        for partition in of.iter().filter(|partition| partition.replicas.contains(&broker)) {
             files.extend(list_entries(&self.broker(broker).find_replica_dir(&directory_name(partition))?)?);
         }
-        files.retain(|file| file.extension().is_some_and(|it| it == "log"));
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "log"));
         Ok(files)
     }
 

@@ -237,7 +237,7 @@ impl HistoryGenerator<'_> {
             }
             TwinRequest::DeleteTopic { topic } if self.settings.deletes_topics() => {
                 self.assigned.remove(topic);
-                self.placed.retain(|it| it != topic);
+                self.placed.retain(|placed| placed != topic);
                 self.deleted.push(topic.clone());
             }
             TwinRequest::AddPartitions { topic, total, .. } => {

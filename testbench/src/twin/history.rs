@@ -131,7 +131,8 @@ impl HistoryStep {
 
     /// Its group and its name in the report.
     pub(super) fn kind(&self) -> (&'static str, String) {
-        let variant = |it: &dyn fmt::Debug| format!("{it:?}").chars().take_while(char::is_ascii_alphabetic).collect();
+        let variant =
+            |value: &dyn fmt::Debug| format!("{value:?}").chars().take_while(char::is_ascii_alphabetic).collect();
         match self {
             Self::Request(_, _, request) => ("requests", variant(request)),
             Self::OldTool(request) => ("old tools", variant(request)),

@@ -100,7 +100,7 @@ impl<'a> ClusterPair<'a> {
         if settings.is_secured && settings.denies_a_host {
             for side in [&pair.reference, &pair.migrated] {
                 let response = side.cluster.client.ask(0, &denial_of_a_host(), 1).await?;
-                response.results.iter().try_for_each(|it| check_code(it.error_code))?;
+                response.results.iter().try_for_each(|result| check_code(result.error_code))?;
             }
         }
         pair.compare().await.map(|()| pair)
@@ -149,11 +149,11 @@ impl<'a> ClusterPair<'a> {
     }
 
     fn has_topic(&self, name: &str) -> bool {
-        self.partitions.iter().any(|it| it.topic == name)
+        self.partitions.iter().any(|partition| partition.topic == name)
     }
 
     fn assigned_partitions(&self) -> Vec<PartitionMetadata> {
-        self.partitions.iter().filter(|it| self.assigned.contains(&it.topic)).cloned().collect()
+        self.partitions.iter().filter(|partition| self.assigned.contains(&partition.topic)).cloned().collect()
     }
 
     /// Whether a step can be taken now, and must have the same result in both clusters.
@@ -275,7 +275,7 @@ impl<'a> ClusterPair<'a> {
         mut differences: Vec<AnswerDifference>,
         request: Option<&TwinRequest>,
     ) -> (BTreeSet<&'static str>, Vec<AnswerDifference>) {
-        let fault = self.reference.fault.as_ref().map(|it| it.kind);
+        let fault = self.reference.fault.as_ref().map(|fault| fault.kind);
         let circumstances = DifferenceContext {
             stage: self.migrated.stage,
             fault,
@@ -285,11 +285,13 @@ impl<'a> ClusterPair<'a> {
             from: self.reference.cluster.run.from,
         };
         let mut names = BTreeSet::new();
-        differences.retain(|it| !self.diverged.contains(it.subject()) && !it.is_inherited_from(&self.diverged_configs));
+        differences.retain(|difference| {
+            !self.diverged.contains(difference.subject()) && !difference.is_inherited_from(&self.diverged_configs)
+        });
         // In ZooKeeper mode a broker ignores the request to give up a partition on its failed disk, so it goes on listing
         // what it coordinated there. Which cluster that hits depends on where the internal topics were placed.
-        differences.retain(|it| !(fault == Some(BrokerFault::FailedDisk) && it.is_repeated_listing()));
-        differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());
+        differences.retain(|difference| !(fault == Some(BrokerFault::FailedDisk) && difference.is_repeated_listing()));
+        differences.retain(|difference| explain(difference, &circumstances).map(|name| names.insert(name)).is_none());
         (names, differences)
     }
 
@@ -362,8 +364,10 @@ impl<'a> ClusterPair<'a> {
                 try_join(self.reference.force_election(), self.migrated.force_election()).await?;
                 if stage >= TwinStage::TAKEN_OVER {
                     // The new controller takes a broker in KRaft mode for dead, so two replicas must be left.
-                    self.write_to(&assigned.into_iter().filter(|it| it.replicas.len() == 3).collect::<Vec<_>>())
-                        .await?;
+                    self.write_to(
+                        &assigned.into_iter().filter(|partition| partition.replicas.len() == 3).collect::<Vec<_>>(),
+                    )
+                    .await?;
                     self.migrated.restart_controller(&["--overrule-zk-governed"]).await?;
                     self.elect_preferred_leaders().await?;
                 }
@@ -436,10 +440,9 @@ impl<'a> ClusterPair<'a> {
     /// Gives both clusters the same leaders again, after something that has moved them in only one, or by chance.
     async fn elect_preferred_leaders(&mut self) -> Result<(), StopCause> {
         for (side, partitions) in [&self.reference, &self.migrated].into_iter().zip(self.settle().await?) {
-            for it in partitions
-                .into_iter()
-                .filter(|it| self.assigned.contains(&it.topic) && it.leader.as_ref() != it.replicas.first())
-            {
+            for it in partitions.into_iter().filter(|partition| {
+                self.assigned.contains(&partition.topic) && partition.leader.as_ref() != partition.replicas.first()
+            }) {
                 side.require(&TwinRequest::ElectLeader { topic: it.topic, partition: it.partition, unclean: false })
                     .await?;
             }
@@ -481,7 +484,7 @@ impl<'a> ClusterPair<'a> {
             if self.sort_out(differences.clone(), None).1.is_empty() || is_last_round {
                 self.tally.add("compared", "answers", java.0 + librdkafka.0);
                 self.tally.add("compared", "requests granted by a controller", granted);
-                let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
+                let existing: BTreeSet<_> = self.partitions.iter().map(|partition| &partition.topic).collect();
                 self.assigned.retain(|topic| existing.contains(topic));
                 self.check_differences(differences, None)?;
                 self.check_expiry().await?;
@@ -493,7 +496,7 @@ impl<'a> ClusterPair<'a> {
 
     /// A broker closes the connection at the first request after the end of a session, so the controller must too.
     async fn check_expiry(&mut self) -> Result<(), StopCause> {
-        if let Some(mut login) = self.idle_login.take_if(|it| it.is_overdue()) {
+        if let Some(mut login) = self.idle_login.take_if(|login| login.is_overdue()) {
             self.tally.add("compared", "expired logins", 1);
             let answer = if login.is_answered().await { "granted" } else { "refused" };
             let difference = AnswerDifference::between(
@@ -587,7 +590,7 @@ impl<'a> ClusterPair<'a> {
     /// Returns the number of the reference's answers, and the differences.
     async fn survey(&self, client: ClientLibrary, user: RequestUser) -> Result<(u64, Vec<AnswerDifference>), Failure> {
         let are_all_readable = self.reference.fault.is_none() && !self.reference.has_lost_replicas;
-        let topics = self.partitions.iter().map(|it| &it.topic).filter(|topic| !topic.starts_with("__"));
+        let topics = self.partitions.iter().map(|partition| &partition.topic).filter(|topic| !topic.starts_with("__"));
         let readable = topics.filter(|topic| are_all_readable || self.assigned.contains(*topic)).cloned().collect();
         let survey =
             SurveyScope { assigned: self.assigned.clone(), readable, brokers: self.reference.present_brokers() };
@@ -597,8 +600,10 @@ impl<'a> ClusterPair<'a> {
         let mut differences = AnswerDifference::all_between(&format!("{client:?}"), [&reference, &migrated]);
         // A topic shows what it inherits from the broker that happens to answer.
         let is_inherited = |answer: &String| answer.ends_with(" from DYNAMIC_BROKER_CONFIG");
-        differences
-            .retain(|it| it.subject() == "brokers" || !(is_inherited(&it.reference) || is_inherited(&it.migrated)));
+        differences.retain(|difference| {
+            difference.subject() == "brokers"
+                || !(is_inherited(&difference.reference) || is_inherited(&difference.migrated))
+        });
         Ok((reference.len() as u64, differences))
     }
 }

@@ -86,7 +86,9 @@ impl FailedHistory {
     }
 
     pub(super) fn shares_a_difference_with(&self, other: &Self) -> bool {
-        self.differences.iter().any(|own| other.differences.iter().any(|it| it.question == own.question))
+        self.differences
+            .iter()
+            .any(|own| other.differences.iter().any(|difference| difference.question == own.question))
     }
 
     pub(super) fn lines(&self) -> Vec<String> {

@@ -160,7 +160,7 @@ impl<'a> TwinCluster<'a> {
             answer = self.send(ClientLibrary::Java, RequestUser::Anonymous, request).await;
             // An attempt that has timed out may have been carried out.
             let is_done = ["ELECTION_NOT_NEEDED", "TOPIC_ALREADY_EXISTS"];
-            answer.as_ref().is_ok_and(|it| it.starts_with("OK") || is_done.contains(&it.as_str()))
+            answer.as_ref().is_ok_and(|answer| answer.starts_with("OK") || is_done.contains(&answer.as_str()))
         });
         match has_succeeded.await {
             true => Ok(()),
@@ -196,16 +196,16 @@ impl<'a> TwinCluster<'a> {
                     seen.controller
                 )));
             }
-            seen.partitions.retain(|it| !ignored.contains(&format!("topic {}", it.topic)));
+            seen.partitions.retain(|partition| !ignored.contains(&format!("topic {}", partition.topic)));
             seen.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-            seen.partitions.iter_mut().for_each(|it| it.isr.sort_unstable());
-            if let Some(unsettled) = seen.partitions.iter().find(|it| !self.is_settled(it)) {
+            seen.partitions.iter_mut().for_each(|partition| partition.isr.sort_unstable());
+            if let Some(unsettled) = seen.partitions.iter().find(|partition| !self.is_settled(partition)) {
                 return Err(Failure::failed(format!("broker {id} shows {unsettled}")));
             }
             if *agreed.get_or_insert_with(|| seen.partitions.clone()) != seen.partitions {
                 return Err(Failure::failed(format!("broker {id} shows other partitions than the one before it")));
             }
-            let topics = seen.partitions.iter().map(|it| &it.topic).collect();
+            let topics = seen.partitions.iter().map(|partition| &partition.topic).collect();
             let settings = read_settings(self.cluster.client.connect(*id).await?, &topics).await?;
             if let Some(line) =
                 agreed_settings.get_or_insert_with(|| settings.clone()).symmetric_difference(&settings).next()

@@ -31,11 +31,11 @@ impl TwinCluster<'_> {
     }
 
     async fn may_enter_during_fault(&self, stage: TwinStage) -> Result<bool, Failure> {
-        let passes = async |words| self.cluster.attempt(words).await.map(|it| it.succeeded());
+        let passes = async |words| self.cluster.attempt(words).await.map(|output| output.succeeded());
         match stage {
             TwinStage::TAKEN_OVER => Ok(!self.uses_migration_settings && passes("migrate --dry-run").await?),
             // `migrate` would wait for the broker with the fault, so the controllers are asked.
-            TwinStage::DualWrite(moved) if self.fault.as_ref().is_some_and(|it| it.broker != moved - 1) => {
+            TwinStage::DualWrite(moved) if self.fault.as_ref().is_some_and(|fault| fault.broker != moved - 1) => {
                 Ok(self.cluster.can_spare_broker(moved - 1).await)
             }
             TwinStage::Finalized => {

@@ -149,7 +149,8 @@ fn conclude(reports: &[PartReport]) -> VerbResult {
         lines.push(format!("{part}: {}, after {:.1} minutes", <&str>::from(*result), seconds / 60.0));
         lines.extend(reasons.iter().map(|reason| format!("{part}: {reason}")));
     }
-    let failing: Vec<_> = reports.iter().filter(|it| it.result != RunVerdict::Holds).map(|it| it.part).collect();
+    let failing: Vec<_> =
+        reports.iter().filter(|report| report.result != RunVerdict::Holds).map(|report| report.part).collect();
     if failing.is_empty() {
         return Ok(lines.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).field("parts", reports));
     }
@@ -186,9 +187,13 @@ async fn capture_trees(args: &CaptureArgs, shell: &Shell) -> VerbResult {
     let captured = capture(&InteropLab::new(shell, None)?, &releases, &out).await?;
     let objects: Vec<_> = captured.iter().map(CapturedObject::from).collect();
     let head = ["file", "znodes", "KiB"].map(str::to_owned);
-    let rows = captured
-        .iter()
-        .map(|it| [it.file.display().to_string(), it.znodes().to_string(), format!("{:.0}", it.bytes as f64 / 1024.0)]);
+    let rows = captured.iter().map(|capture| {
+        [
+            capture.file.display().to_string(),
+            capture.znodes().to_string(),
+            format!("{:.0}", capture.bytes as f64 / 1024.0),
+        ]
+    });
     let table = columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>(), 1);
     let outcome = VerbOutcome::done().field("captured", objects);
     Ok(table.into_iter().fold(outcome, VerbOutcome::add_line))

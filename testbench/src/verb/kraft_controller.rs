@@ -64,7 +64,8 @@ pub(crate) async fn run(args: KraftControllerArgs, shell: &Shell) -> VerbResult 
     for note in &options.serving.notes {
         shell.note(format_args!("note: {note}"));
     }
-    let protocol = options.brokers.as_ref().and_then(|it| it.facts.file.protocol_of(&config.quorum.listener_name));
+    let protocol =
+        options.brokers.as_ref().and_then(|brokers| brokers.facts.file.protocol_of(&config.quorum.listener_name));
     let data_dir = DataDir::prepare_async(path.clone(), own, cluster_id, args.metadata_version).await?;
     let controller = Arc::new(Controller::start(options, data_dir.clone()).await?);
     let reached = ControllerEndpoints {

@@ -161,11 +161,12 @@ impl HistoryChecker<'_> {
             return self.add_breach(transaction, "ONE-1", "it wrote the marker before any claim");
         };
         if claim.session != transaction.session {
-            let writer = self.judgement.claims.iter().rev().find(|it| it.session == transaction.session);
-            let who = writer.map_or_else(|| "an unknown client".to_owned(), |it| format!("node {}", it.node));
+            let writer = self.judgement.claims.iter().rev().find(|claim| claim.session == transaction.session);
+            let who = writer.map_or_else(|| "an unknown client".to_owned(), |claim| format!("node {}", claim.node));
             self.add_breach(transaction, "ONE-1", &format!("{who} wrote after node {} had claimed", claim.node));
         }
-        let named = (marker.controller, marker.controller_epoch, marker.chain.as_ref().map(|it| it.epoch_zk_version));
+        let named =
+            (marker.controller, marker.controller_epoch, marker.chain.as_ref().map(|chain| chain.epoch_zk_version));
         if named != (Some(claim.node), Some(claim.epoch), Some(claim.zk_version)) {
             self.add_breach(transaction, "ONE-3", &format!("its marker names {named:?} under {claim:?}"));
         }

@@ -182,7 +182,9 @@ impl ContestedSetting {
                 let entries = image.quotas().get(&QuotaEntity::of([("user", Some(USER))]))?;
                 entries.get(self.property()).map(|value| value.0 as u32)
             }
-            Self::Credential => image.scram().get(&ScramKey { user: USER.into(), mechanism: 1 }).map(|it| value_of(it)),
+            Self::Credential => {
+                image.scram().get(&ScramKey { user: USER.into(), mechanism: 1 }).map(|credential| value_of(credential))
+            }
             Self::Right(_) => self.entry(image).map(|_| 1),
         }
     }

@@ -27,7 +27,7 @@ pub fn read_sections() -> Vec<(String, String)> {
 
 /// The long flags of a verb and of all its subcommands.
 fn flags(command: &clap::Command) -> Vec<String> {
-    let own = command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(clap::Arg::get_long);
+    let own = command.get_arguments().filter(|argument| !argument.is_hide_set()).filter_map(clap::Arg::get_long);
     let own = own.map(|flag| format!("--{flag}")).collect::<Vec<_>>();
     own.into_iter().chain(command.get_subcommands().flat_map(flags)).collect()
 }

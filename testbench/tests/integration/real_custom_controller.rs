@@ -82,7 +82,11 @@ async fn a_whole_controller_is_embedded_in_a_few_lines() {
         options
     };
     let controller = Controller::run(options()).await.unwrap();
-    controller.watch().wait_for(|it| it.state == DriverState::DualWrite && it.lag_records() == Some(0)).await.unwrap();
+    controller
+        .watch()
+        .wait_for(|status| status.state == DriverState::DualWrite && status.lag_records() == Some(0))
+        .await
+        .unwrap();
     let second = Controller::run(options()).await.err().unwrap();
     assert!(second.what().contains("is in use"), "{second}");
     let report = controller.stop().await.unwrap();

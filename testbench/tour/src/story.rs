@@ -56,7 +56,8 @@ impl TourReport {
         let row = |what: &str, before: String, after: String| [what.to_owned(), before, after];
         let mut rows = vec![row("", "before: Kafka 3.9".into(), format!("after: Kafka {}", TestedRelease::V4))];
         for (label, kinds) in TABLE_ROWS {
-            let sum = |at: usize| kinds.iter().filter_map(|kind| self.shown.get(kind)).map(|it| it[at]).sum::<usize>();
+            let sum =
+                |at: usize| kinds.iter().filter_map(|kind| self.shown.get(kind)).map(|shown| shown[at]).sum::<usize>();
             rows.push(row(label, sum(0).to_string(), sum(1).to_string()));
         }
         columns(&rows, 1)
@@ -117,7 +118,7 @@ pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
         shown: shown.collect(),
         differences: before.differences(&after),
         acknowledged,
-        broken: run.checks().into_iter().filter(|it| !it.holds).map(|it| it.seen).collect(),
+        broken: run.checks().into_iter().filter(|check| !check.holds).map(|check| check.seen).collect(),
         metadata_version,
     })
 }

@@ -68,7 +68,7 @@ pub fn find_broken_check(object: &Value) -> Option<String> {
 
 /// The twin has seen a difference. A history that could not go on has found nothing.
 pub fn find_difference(object: &Value) -> Option<String> {
-    let differences = object["failures"].as_array()?.iter().find_map(|it| read_filled(&it["differences"]))?;
+    let differences = object["failures"].as_array()?.iter().find_map(|failure| read_filled(&failure["differences"]))?;
     Some(format!("found: {}", differences[0]))
 }
 

@@ -122,7 +122,7 @@ mod on_files {
             "| `sim::stopped` | new | - | - | did not end |",
             "| `sim::unseen` | - | - | - | not run |",
         ] {
-            assert!(text.lines().any(|it| it == line), "{line} is not in {text}");
+            assert!(text.lines().any(|written| written == line), "{line} is not in {text}");
         }
     }
 }

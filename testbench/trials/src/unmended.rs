@@ -72,7 +72,8 @@ mod on_files {
             assert!(read(tree.path(), file).contains("UNMENDED"), "{file} was not patched");
             assert!(!read(repository_root(), file).contains("UNMENDED"), "{file} is patched in the checkout");
         }
-        let tests = ["sim", "."].map(|it| read(tree.path(), &format!("testbench/{it}/tests/scenarios.rs"))).concat();
+        let tests =
+            ["sim", "."].map(|folder| read(tree.path(), &format!("testbench/{folder}/tests/scenarios.rs"))).concat();
         for fix in patch.split("it == ").skip(1).filter_map(|rest| rest.split([' ', ')']).next()) {
             assert!(tests.contains(fix), "no test takes out {fix}");
         }

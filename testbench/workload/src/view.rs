@@ -160,7 +160,7 @@ fn topics(printed: &str) -> BTreeSet<String> {
         let value = |key| field(line, key).unwrap_or_default();
         if field(line, "PartitionCount").is_some() {
             lines.insert(format!("{topic} id {} partitions {}", value("TopicId"), value("PartitionCount")));
-            for config in configs(value("Configs")).into_iter().filter(|it| *it != KEPT_DEFAULT) {
+            for config in configs(value("Configs")).into_iter().filter(|config| *config != KEPT_DEFAULT) {
                 lines.insert(format!("{topic} config {config}"));
             }
         } else {

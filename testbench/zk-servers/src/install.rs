@@ -55,7 +55,7 @@ impl std::str::FromStr for ZooKeeperRelease {
 
     /// Reads a line, such as `3.5`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let is_named = |it: &Self| it.version().rsplit_once('.').is_some_and(|(line, _)| line == text);
+        let is_named = |release: &Self| release.version().rsplit_once('.').is_some_and(|(line, _)| line == text);
         Self::ALL.into_iter().find(is_named).ok_or("choose 3.4, 3.5, 3.6, 3.8 or 3.9")
     }
 }

@@ -102,7 +102,8 @@ impl ProxyState {
     fn fault_for(&self, frame: &[u8]) -> Option<ProxyFault> {
         let mut switches = self.switches();
         let fault = switches.count_request(number_at(frame, 4)?);
-        if switches.last_operation.take_if(|bytes| frame.windows(bytes.len()).any(|it| it == *bytes)).is_none() {
+        if switches.last_operation.take_if(|bytes| frame.windows(bytes.len()).any(|window| window == *bytes)).is_none()
+        {
             return fault;
         }
         switches.refusing = true;

@@ -84,7 +84,7 @@ impl<'a> ContainerLab<'a> {
     /// Repeats a line until it succeeds.
     pub async fn wait_for(&self, line: &str) -> Result<(), Failure> {
         let line = format!("{{ {line}; }} || {{ sleep 2; false; }}");
-        match holds_within(STEP_MAX, async || self.attempt(&line).await.is_ok_and(|it| it.succeeded())).await {
+        match holds_within(STEP_MAX, async || self.attempt(&line).await.is_ok_and(|output| output.succeeded())).await {
             true => Ok(()),
             false => self.require(&line).await.map(drop),
         }
@@ -92,7 +92,7 @@ impl<'a> ContainerLab<'a> {
 
     /// Writes a company's authority, `ca.pem`, and the stores of brokers with these names into the folder `stores`.
     pub async fn make_stores(&self, names: &[&str]) -> Result<(), Failure> {
-        let names = Vec::from_iter(names.iter().map(|it| format!("DNS:{it}"))).join(",");
+        let names = Vec::from_iter(names.iter().map(|name| format!("DNS:{name}"))).join(",");
         let making = format!(
             "mkdir stores; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem
             openssl req -newkey rsa:2048 -nodes -subj /CN=kafka -addext 'subjectAltName={names}' -keyout kafka.key |

@@ -89,7 +89,7 @@ impl ClusterLayout {
 
     /// Whether the operator logs in as `admin`, whom shape 16 creates.
     pub fn has_strict_login(self) -> bool {
-        self.shapes().iter().all(|it| it.contains("+16"))
+        self.shapes().iter().all(|shape| shape.contains("+16"))
     }
 
     /// The brokers' ids.
@@ -161,7 +161,8 @@ impl SharedCluster {
         let port = if layout.name_protection() == "plain" { 9092 } else { 9094 };
         let addresses = brokers.iter().map(|&id| (id, format!("broker{id}:{port}")));
         let client = TrackingClient::in_network(Box::new(machines.network()), addresses.collect());
-        let are_up = async || client.read_metadata(1).await.is_ok_and(|it| it.brokers.len() == brokers.len());
+        let are_up =
+            async || client.read_metadata(1).await.is_ok_and(|metadata| metadata.brokers.len() == brokers.len());
         wait_until("the brokers have started", are_up).await?;
         let ring = brokers.repeat(2);
         client.create_topic(1, ORDERS, &ring.windows(3).take(brokers.len()).collect::<Vec<_>>()).await?;
@@ -176,9 +177,12 @@ impl SharedCluster {
     /// Whether each broker answers, and shows every replica in sync.
     pub async fn is_in_sync(&self) -> bool {
         for id in self.layout.brokers() {
-            let partitions = self.client.read_metadata(id).await.map(|it| it.partitions).unwrap_or_default();
+            let partitions =
+                self.client.read_metadata(id).await.map(|metadata| metadata.partitions).unwrap_or_default();
             if partitions.is_empty()
-                || partitions.iter().any(|it| it.leader.is_none() || it.isr.len() < it.replicas.len())
+                || partitions
+                    .iter()
+                    .any(|partition| partition.leader.is_none() || partition.isr.len() < partition.replicas.len())
             {
                 return false;
             }

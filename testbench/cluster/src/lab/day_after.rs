@@ -51,7 +51,7 @@ impl RolloutSite<'_> {
     pub async fn converge(&self) -> Result<Vec<String>, Failure> {
         let mut corrected = Vec::new();
         for broker in self.brokers() {
-            corrected.extend(broker.ask("converge").await?.lines().map(|it| format!("broker {}: {it}", broker.id)));
+            corrected.extend(broker.ask("converge").await?.lines().map(|line| format!("broker {}: {line}", broker.id)));
             self.cluster.wait_until_in_sync().await?;
         }
         Ok(corrected)

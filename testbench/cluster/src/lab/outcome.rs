@@ -56,7 +56,7 @@ impl RolloutSite<'_> {
 
     /// How many of Kafka's controllers run.
     pub async fn count_kafka_controllers(&self) -> Result<usize, Failure> {
-        Ok(self.list_kafka_controllers().await?.iter().filter(|it| !it.is_empty()).count())
+        Ok(self.list_kafka_controllers().await?.iter().filter(|processes| !processes.is_empty()).count())
     }
 
     /// The process id of Kafka's controller on each of their machines, which is empty if none runs there.
@@ -81,7 +81,7 @@ impl RolloutSite<'_> {
     pub fn find_missing_lines(&self, wanted: &[String], found: &[String]) -> Vec<String> {
         let mut missing = Vec::new();
         for (broker, (wanted, found)) in self.brokers().zip(wanted.iter().zip(found)) {
-            let lines = wanted.lines().filter(|line| !found.lines().any(|it| it == *line));
+            let lines = wanted.lines().filter(|line| !found.lines().any(|other| other == *line));
             missing.extend(lines.map(|line| format!("broker {}: {line}", broker.id)));
         }
         missing

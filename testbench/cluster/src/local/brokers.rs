@@ -92,7 +92,7 @@ impl TestBroker {
     /// The `HOST:PORT` of one of its listeners.
     pub fn address_at(&self, listener: &str) -> Option<String> {
         let mut listeners = self.settings.get("listeners")?.split(',');
-        listeners.find_map(|it| it.strip_prefix(listener)?.strip_prefix("://")).map(str::to_owned)
+        listeners.find_map(|entry| entry.strip_prefix(listener)?.strip_prefix("://")).map(str::to_owned)
     }
 
     /// The file with its settings in ZooKeeper mode.
@@ -106,7 +106,7 @@ impl TestBroker {
     }
 
     fn find_migrated_file(&self) -> Option<PathBuf> {
-        Some(self.folder.join(format!("new-files-{}/server.properties", self.id))).filter(|it| it.exists())
+        Some(self.folder.join(format!("new-files-{}/server.properties", self.id))).filter(|file| file.exists())
     }
 
     /// The place of its Java agent.
@@ -262,11 +262,11 @@ impl TestBroker {
         // Java publishes the address of its local connector among its performance counters.
         let folders = std::fs::read_dir("/tmp").map_err(Failure::from_error)?.flatten();
         let address = folders
-            .filter(|it| it.file_name().to_string_lossy().starts_with("hsperfdata_"))
-            .filter_map(|it| std::fs::read(it.path().join(pid.to_string())).ok())
+            .filter(|folder| folder.file_name().to_string_lossy().starts_with("hsperfdata_"))
+            .filter_map(|folder| std::fs::read(folder.path().join(pid.to_string())).ok())
             .find_map(|counters| {
-                let address = counters.split(|byte| *byte == 0).find(|it| it.starts_with(b"service:jmx:"));
-                address.map(|it| String::from_utf8_lossy(it).into_owned())
+                let address = counters.split(|byte| *byte == 0).find(|counter| counter.starts_with(b"service:jmx:"));
+                address.map(|bytes| String::from_utf8_lossy(bytes).into_owned())
             })
             .ok_or_else(|| Failure::failed(format!("broker {} offers no JMX", self.id)))?;
         let arguments = ["--jmx-url", &address, "--one-time", "true", "--object-name", object_name];

@@ -171,7 +171,7 @@ impl TestControllers {
 
     fn edit_files(&mut self, edit: impl Fn(&mut Properties)) -> Result<(), Failure> {
         edit(&mut self.settings);
-        for path in self.ids().map(|id| self.file_of(id)).filter(|it| it.exists()) {
+        for path in self.ids().map(|id| self.file_of(id)).filter(|file| file.exists()) {
             let mut file = Properties::read(&path)?;
             edit(&mut file);
             file.write(&path).map_err(Failure::unwritten(&path))?;
@@ -295,7 +295,7 @@ impl TestControllers {
     }
 
     fn runs(&self, id: NodeId) -> bool {
-        self.ours.borrow().get(&id).is_some_and(|it| it.poll_exit_status().is_none())
+        self.ours.borrow().get(&id).is_some_and(|process| process.poll_exit_status().is_none())
     }
 
     /// Whether any of ours runs.
@@ -305,7 +305,7 @@ impl TestControllers {
 
     /// The exit codes of those of ours that have ended by themselves; `None` stands for a signal.
     pub fn exit_codes(&self) -> Vec<Option<i32>> {
-        self.ours.borrow().values().filter_map(|it| Some(it.poll_exit_status()?.code())).collect()
+        self.ours.borrow().values().filter_map(|process| Some(process.poll_exit_status()?.code())).collect()
     }
 
     /// Whether one of them has ended by itself, for a reason with this code.

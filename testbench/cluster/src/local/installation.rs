@@ -45,7 +45,7 @@ pub fn lay_out_release(kafka: &KafkaInstallation, release: &Path) -> Result<(), 
     ] {
         let options = Vec::from_iter((program == KafkaProgram::Server).then_some(logging.as_str()));
         let arguments = kafka.arguments(program, &options)?;
-        let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
+        let arguments: String = arguments.iter().map(|argument| shell_command!(" {}", argument).to_string()).collect();
         let script = release.join(format!("bin/kafka-{name}.sh"));
         fs::write(&script, format!("#!/bin/sh\nexec java{arguments} \"$@\"\n")).map_err(unwritten())?;
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).map_err(unwritten())?;

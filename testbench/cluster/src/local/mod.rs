@@ -105,7 +105,7 @@ impl<'a> TestCluster<'a> {
 
     /// Stops the brokers that run, one by one. ZooKeeper keeps running.
     pub async fn stop_brokers(&self) -> Result<(), Failure> {
-        for broker in self.brokers.iter().filter(|it| it.is_started()) {
+        for broker in self.brokers.iter().filter(|broker| broker.is_started()) {
             broker.stop().await?;
         }
         Ok(())
@@ -118,7 +118,7 @@ impl<'a> TestCluster<'a> {
 
     /// The same for another listener.
     pub fn bootstrap_at(&self, listener: &str) -> String {
-        Vec::from_iter(self.brokers.iter().filter_map(|it| it.address_at(listener))).join(",")
+        Vec::from_iter(self.brokers.iter().filter_map(|broker| broker.address_at(listener))).join(",")
     }
 
     /// Kills these brokers, so that a controller sees all of them leave at once.
@@ -132,7 +132,7 @@ impl<'a> TestCluster<'a> {
         let election = ElectLeadersRequest::default().with_topic_partitions(Some(vec![partition]));
         wait_until(&format!("broker {id} leads {topic} again"), async || {
             self.client.ask(id, &election, 1).await.is_ok()
-                && self.client.read_partition(id, topic, 0).await.is_ok_and(|it| it.leader == Some(id))
+                && self.client.read_partition(id, topic, 0).await.is_ok_and(|partition| partition.leader == Some(id))
         })
         .await?;
         self.wait_until_in_sync().await
@@ -145,7 +145,8 @@ impl<'a> TestCluster<'a> {
         // A follower only lags once there is something to fetch.
         self.client.write(0, topic, 0, 1).await?;
         let id = self.brokers[id].id;
-        let has_left = async || self.client.read_partition(0, topic, 0).await.is_ok_and(|it| !it.isr.contains(&id));
+        let has_left =
+            async || self.client.read_partition(0, topic, 0).await.is_ok_and(|partition| !partition.isr.contains(&id));
         wait_until(&format!("the ISR lacks broker {id}"), has_left).await
     }
 

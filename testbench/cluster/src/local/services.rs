@@ -63,7 +63,7 @@ impl<'a> TestCluster<'a> {
 
     /// The ids of the servers for which a command waits.
     pub fn list_requested(&self) -> Vec<i32> {
-        self.list_requests().iter().map(|it| it.server).collect()
+        self.list_requests().iter().map(|request| request.server).collect()
     }
 
     /// Carries out the commands that wait.
@@ -83,7 +83,7 @@ impl<'a> TestCluster<'a> {
         for request @ ServiceRequest { command, server, file } in &requests {
             let arguments = fs::read_to_string(file).map_err(Failure::unwritten(file))?;
             let config = PathBuf::from(arguments.split_whitespace().next().unwrap_or_default());
-            match (command.as_str(), self.brokers.iter().find(|it| it.id == *server)) {
+            match (command.as_str(), self.brokers.iter().find(|broker| broker.id == *server)) {
                 ("stop_broker", Some(broker)) if broker.is_started() => broker.stop().await?,
                 ("start_broker" | "start_old_broker", Some(broker)) if !broker.is_started() => {
                     let kafka = match arguments.split_once("-javaagent:") {
@@ -118,7 +118,9 @@ impl<'a> TestCluster<'a> {
             if has_ended {
                 return Ok(false);
             }
-            if moment.is_some_and(|it| verb.has_announced(it) || requests.iter().any(|request| request.command == it)) {
+            if moment.is_some_and(|moment| {
+                verb.has_announced(moment) || requests.iter().any(|request| request.command == moment)
+            }) {
                 return Ok(true);
             }
             self.serve(requests).await?;
@@ -146,11 +148,11 @@ impl<'a> TestCluster<'a> {
 
     /// How often zk2kraft has started each broker, without those that it never has.
     pub fn broker_starts(&self) -> Vec<usize> {
-        self.brokers.iter().map(|it| it.starts.get()).filter(|starts| *starts > 0).collect()
+        self.brokers.iter().map(|broker| broker.starts.get()).filter(|starts| *starts > 0).collect()
     }
 
     /// The same, and the count begins again.
     pub fn take_broker_starts(&self) -> Vec<usize> {
-        self.brokers.iter().map(|it| it.starts.take()).filter(|starts| *starts > 0).collect()
+        self.brokers.iter().map(|broker| broker.starts.take()).filter(|starts| *starts > 0).collect()
     }
 }

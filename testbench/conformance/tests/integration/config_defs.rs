@@ -105,7 +105,7 @@ async fn the_dropped_topic_configs_are_those_that_kafka_4_no_longer_documents() 
     let new = documented(TestedRelease::V4, KafkaProgram::TopicConfigs).await;
     let mut dropped = Vec::new();
     for [name, ..] in in_table("topic") {
-        if !new.iter().any(|it| it[0] == name) {
+        if !new.iter().any(|row| row[0] == name) {
             dropped.push(name);
         }
     }
@@ -119,10 +119,10 @@ async fn every_default_that_kafka_4_has_changed_is_kept_or_explained() {
         [TestedRelease::V3_9, TestedRelease::V4].map(|release| documented(release, KafkaProgram::BrokerConfigs));
     let (old, new) = tokio::join!(old, new);
     let changed = old.iter().filter_map(|[name, _, before, ..]| {
-        let [_, _, now, ..] = new.iter().find(|it| it[0] == *name)?;
+        let [_, _, now, ..] = new.iter().find(|row| row[0] == *name)?;
         (before != now).then_some([name.as_str(), before, now])
     });
-    assert_eq!(changed.collect::<Vec<_>>(), CHANGED_DEFAULTS.map(|it| [it.name, it.old, it.new]));
+    assert_eq!(changed.collect::<Vec<_>>(), CHANGED_DEFAULTS.map(|default| [default.name, default.old, default.new]));
 }
 
 #[tokio::test]
@@ -140,6 +140,6 @@ async fn the_versions_that_kafka_4_refuses_are_those_that_it_no_longer_documents
     // Share groups were a preview in 3.9, which brokers on ZooKeeper never served.
     let raised = new
         .iter()
-        .filter(|(name, version)| old.get(*name).is_some_and(|it| it < version) && !name.starts_with("Share"));
+        .filter(|(name, version)| old.get(*name).is_some_and(|former| former < version) && !name.starts_with("Share"));
     assert_eq!(raised.map(|(name, version)| (name.as_str(), *version)).collect::<Vec<_>>(), OLDEST_VERSIONS);
 }

@@ -43,7 +43,7 @@ async fn until(log: &KraftLog, id: i32, wanted: impl Fn(&BrokerRegistration) -> 
     let reached = async {
         loop {
             let image = log.image();
-            if image.cluster().broker(NodeId(id)).is_some_and(|it| wanted(it)) {
+            if image.cluster().broker(NodeId(id)).is_some_and(|broker| wanted(broker)) {
                 return;
             }
             log.wait_for_commit(image.position().end_offset).await.unwrap();
@@ -85,18 +85,18 @@ async fn write_registrations(dir: &Path) -> Offset {
 
     let ids = ["/brokers/ids/1", "/brokers/ids/2", "/brokers/ids/3"];
     zookeeper.foreign(vec![create(ids[0], &znode(1, "one")), create(ids[1], &znode(2, "two"))]).unwrap();
-    until(&log, 1, |it| !it.fenced).await;
-    until(&log, 2, |it| !it.fenced).await;
+    until(&log, 1, |broker| !broker.fenced).await;
+    until(&log, 2, |broker| !broker.fenced).await;
     let first = log.image().cluster().broker(NodeId(2)).unwrap().epoch;
     // One broker changes its data, one restarts, one comes and goes.
     zookeeper.foreign(vec![ZkOp::set_data(ids[0], znode(1, "moved"), None)]).unwrap();
-    until(&log, 1, |it| it.endpoints["INSIDE"].host == "moved").await;
+    until(&log, 1, |broker| broker.endpoints["INSIDE"].host == "moved").await;
     zookeeper.foreign(vec![ZkOp::delete(ids[1], None), create(ids[1], &znode(2, "two"))]).unwrap();
-    until(&log, 2, |it| !it.fenced && it.epoch > first).await;
+    until(&log, 2, |broker| !broker.fenced && broker.epoch > first).await;
     zookeeper.foreign(vec![create(ids[2], &znode(3, "three"))]).unwrap();
-    until(&log, 3, |it| !it.fenced).await;
+    until(&log, 3, |broker| !broker.fenced).await;
     zookeeper.foreign(vec![ZkOp::delete(ids[2], None)]).unwrap();
-    until(&log, 3, |it| it.fenced).await;
+    until(&log, 3, |broker| broker.fenced).await;
 
     for batch in log.read(Offset(0), usize::MAX).await.unwrap() {
         for record in &*batch.records {
@@ -142,7 +142,7 @@ async fn kafkas_controller_goes_on_with_our_registrations() {
         loop {
             let dumps = kafka.dump_files(&[segment(&dir)]).await.unwrap();
             let batches = dumps.into_iter().flat_map(|dump| dump.batches);
-            let mut records = batches.filter(|it| it.base_offset >= end.0).flat_map(|batch| batch.records);
+            let mut records = batches.filter(|batch| batch.base_offset >= end.0).flat_map(|batch| batch.records);
             if records.any(|record| matches!(record.text, RecordText::Metadata(_))) {
                 return;
             }

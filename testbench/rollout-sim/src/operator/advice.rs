@@ -46,7 +46,7 @@ pub(super) fn repair(failure: &Failure, world: &mut SimWorld) {
     }
     let has_majority = 2 * CONTROLLER_IDS.iter().filter(|id| world.quorum.has_log(**id)).count() > CONTROLLER_IDS.len();
     if text.contains("move their data directories aside") && !has_majority {
-        world.quorum.machines.values_mut().filter(|it| !it.is_off).for_each(SimController::set_log_aside);
+        world.quorum.machines.values_mut().filter(|machine| !machine.is_off).for_each(SimController::set_log_aside);
     }
     for id in BROKER_IDS {
         let says = |words: &str| text.contains(&words.replace("ID", &id.to_string()));
@@ -84,7 +84,7 @@ pub(super) fn find_command(
     is_bold: bool,
 ) -> Option<(FollowedAdvice, TypedCommand)> {
     let text = format!("{failure:#}");
-    let advises = |action| failure.remedies().iter().any(|it| it.action.as_ref() == Some(&action));
+    let advises = |action| failure.remedies().iter().any(|remedy| remedy.action.as_ref() == Some(&action));
     let dead = BROKER_IDS
         .into_iter()
         .find(|id| world.brokers[id].is_dead && text.contains(&format!("`zk2kraft retire --broker {id}`")));

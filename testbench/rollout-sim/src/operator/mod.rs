@@ -164,7 +164,7 @@ impl SimOperator<'_> {
             }
             TypedCommand::RollbackDespiteBrokers => {
                 options.restarts.accepted = [Code::BrokerLeftBehind, Code::ReplicaOutOfSync]
-                    .map(|it| Acceptance::new(it, '*'))
+                    .map(|code| Acceptance::new(code, '*'))
                     .into_iter()
                     .collect();
                 self.world.borrow_mut().accepts_pauses = true;
@@ -189,9 +189,10 @@ impl SimOperator<'_> {
             TypedCommand::Status => (rollout.survey().await.require_controller().map(|()| String::new())?, true),
             TypedCommand::Rollback | TypedCommand::RollbackDespiteBrokers => (rollout.roll_back().await?, true),
             TypedCommand::StartControllers => (rollout.migrate(StageName::Controllers).await?.summarize(), true),
-            TypedCommand::Migrate(until) => {
-                rollout.migrate(until).await.map(|it| (it.summarize(), it.stage().is_none_or(|it| it > until)))?
-            }
+            TypedCommand::Migrate(until) => rollout
+                .migrate(until)
+                .await
+                .map(|outcome| (outcome.summarize(), outcome.stage().is_none_or(|stage| stage > until)))?,
             _ => (rollout.migrate(StageName::Finish).await?.summarize(), true),
         };
         self.check_claims(&line, began);

@@ -62,7 +62,7 @@ impl BrokerServers for SimPorts<'_> {
     }
 
     fn unlist_broker(&self, id: NodeId) -> Result<(), Failure> {
-        self.world.borrow_mut().brokers.entry(id.0).and_modify(|it| it.is_listed = false);
+        self.world.borrow_mut().brokers.entry(id.0).and_modify(|broker| broker.is_listed = false);
         Ok(())
     }
 

@@ -62,8 +62,8 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn install(&self, id: NodeId, _: &OutdatedFiles) -> Result<(), Failure> {
-        self.change("install", inspect(id, |it| !it.has_program), move |world| {
-            world.reach_controller(id.0).map(|it| it.has_program = true)
+        self.change("install", inspect(id, |machine| !machine.has_program), move |world| {
+            world.reach_controller(id.0).map(|machine| machine.has_program = true)
         })
         .await
     }
@@ -77,7 +77,7 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn start(&self, id: NodeId) -> Result<(), Failure> {
-        self.change("start", inspect(id, |it| !it.is_started), move |world| {
+        self.change("start", inspect(id, |machine| !machine.is_started), move |world| {
             let begins_anew = !world.route.uses_migration_mode;
             let machine = world.reach_controller(id.0)?;
             require(machine.has_program, "there is no such service")?;
@@ -92,8 +92,8 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn stop(&self, id: NodeId) -> Result<(), Failure> {
-        self.change("stop", inspect(id, |it| it.is_started), move |world| {
-            world.reach_controller(id.0).map(|it| it.is_started = false)
+        self.change("stop", inspect(id, |machine| machine.is_started), move |world| {
+            world.reach_controller(id.0).map(|machine| machine.is_started = false)
         })
         .await
     }
@@ -115,8 +115,8 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn prepare_kafka(&self, id: NodeId, _: u64) -> Result<(), Failure> {
-        self.change("prepare_kafka", inspect(id, |it| !it.is_armed), move |world| {
-            world.reach_controller(id.0).map(|it| it.is_armed = true)
+        self.change("prepare_kafka", inspect(id, |machine| !machine.is_armed), move |world| {
+            world.reach_controller(id.0).map(|machine| machine.is_armed = true)
         })
         .await
     }
@@ -139,7 +139,7 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn start_kafka_without_log(&self, id: NodeId) -> Result<(), Failure> {
-        self.change("start_kafka_without_log", inspect(id, |it| it.data_dir == Absent), move |world| {
+        self.change("start_kafka_without_log", inspect(id, |machine| machine.data_dir == Absent), move |world| {
             let machine = world.reach_controller(id.0)?;
             require(machine.data_dir == Absent, "the directory is not empty").map(|()| machine.data_dir = KafkaStarted)
         })
@@ -192,30 +192,38 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn remove_beside_kafka(&self, id: NodeId) -> Result<(), Failure> {
-        self.change("remove_beside_kafka", inspect(id, |it| it.has_program || it.has_files_set_aside), move |world| {
-            let machine = world.reach_controller(id.0)?;
-            require(matches!(machine.data_dir, KafkaStarted | KafkaInCharge), "the directory is not Kafka's")?;
-            machine.has_program = false;
-            machine.has_files_set_aside = false;
-            Ok(())
-        })
+        self.change(
+            "remove_beside_kafka",
+            inspect(id, |machine| machine.has_program || machine.has_files_set_aside),
+            move |world| {
+                let machine = world.reach_controller(id.0)?;
+                require(matches!(machine.data_dir, KafkaStarted | KafkaInCharge), "the directory is not Kafka's")?;
+                machine.has_program = false;
+                machine.has_files_set_aside = false;
+                Ok(())
+            },
+        )
         .await
     }
 
     async fn remove_everything(&self, id: NodeId) -> Result<(), Failure> {
-        self.change("remove_everything", inspect(id, |it| it.has_program || it.data_dir != Absent), move |world| {
-            let is_needed = world.quorum.phase != LogPhase::Waiting && world.quorum.has_log(id.0);
-            let machine = world.reach_controller(id.0)?;
-            require(!machine.runs() && !machine.data_dir.is_handed_over(), "the directory is in use")?;
-            *machine = SimController::EMPTY;
-            if is_needed {
-                world.violate(
-                    RolloutRule::NoBrokerIsStranded,
-                    format!("the log of controller {id} was removed while it was in charge"),
-                );
-            }
-            Ok(())
-        })
+        self.change(
+            "remove_everything",
+            inspect(id, |machine| machine.has_program || machine.data_dir != Absent),
+            move |world| {
+                let is_needed = world.quorum.phase != LogPhase::Waiting && world.quorum.has_log(id.0);
+                let machine = world.reach_controller(id.0)?;
+                require(!machine.runs() && !machine.data_dir.is_handed_over(), "the directory is in use")?;
+                *machine = SimController::EMPTY;
+                if is_needed {
+                    world.violate(
+                        RolloutRule::NoBrokerIsStranded,
+                        format!("the log of controller {id} was removed while it was in charge"),
+                    );
+                }
+                Ok(())
+            },
+        )
         .await
     }
 }

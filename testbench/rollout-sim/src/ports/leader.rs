@@ -48,7 +48,10 @@ impl ActiveController for SimPorts<'_> {
         self.call("take_over", |world| {
             let report = check_takeover(world)?;
             if world.quorum.phase == LogPhase::Waiting {
-                world.brokers.values_mut().for_each(|broker| _ = broker.registration.take_if(|it| it.heard.is_none()));
+                world
+                    .brokers
+                    .values_mut()
+                    .for_each(|broker| _ = broker.registration.take_if(|registration| registration.heard.is_none()));
                 match order.trial_seconds {
                     Some(_) => world.quorum.roll_back(),
                     None => world.quorum.phase = LogPhase::InCharge,
@@ -135,7 +138,7 @@ impl ActiveController for SimPorts<'_> {
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
         self.call("retire_broker", |world| {
             check_retirement(&world.reach_leader()?, id, world.list_in_zookeeper().contains(&id.0))?;
-            world.brokers.entry(id.0).and_modify(|it| it.registration = None);
+            world.brokers.entry(id.0).and_modify(|broker| broker.registration = None);
             Ok(())
         })
         .await
@@ -196,7 +199,7 @@ impl ActiveController for SimPorts<'_> {
             if !order.despite_brokers {
                 world.quorum.ledger.check_no_permits()?;
                 require(
-                    world.brokers.values().all(|it| it.registered_mode() != Some(ProcessMode::Kraft)),
+                    world.brokers.values().all(|broker| broker.registered_mode() != Some(ProcessMode::Kraft)),
                     "brokers run in KRaft mode",
                 )?;
             }

@@ -73,7 +73,7 @@ impl<'a> SimPorts<'a> {
     }
 
     pub(crate) async fn wait_until_killed(&self) {
-        _ = self.is_killed.subscribe().wait_for(|it| *it).await;
+        _ = self.is_killed.subscribe().wait_for(|is_killed| *is_killed).await;
     }
 
     async fn die<T>(&self) -> T {
@@ -159,7 +159,7 @@ impl OperatorConsole for SimPorts<'_> {
     }
 
     async fn wait_for_interrupt(&self) {
-        _ = self.is_interrupted.subscribe().wait_for(|it| *it).await;
+        _ = self.is_interrupted.subscribe().wait_for(|is_interrupted| *is_interrupted).await;
     }
 
     fn save_report(&self, _: &str) -> Result<String, Failure> {

@@ -113,12 +113,14 @@ impl SimBroker {
     }
 
     pub(crate) fn mode(&self) -> Option<ProcessMode> {
-        self.process.map(|it| it.mode)
+        self.process.map(|process| process.mode)
     }
 
     /// The mode in which the cluster takes it to serve.
     pub(crate) fn registered_mode(&self) -> Option<ProcessMode> {
-        self.registration.filter(|it| it.heard.is_some()).map(|it| it.process.mode)
+        self.registration
+            .filter(|registration| registration.heard.is_some())
+            .map(|registration| registration.process.mode)
     }
 
     /// Whether the process that runs is the one that is registered.
@@ -129,7 +131,7 @@ impl SimBroker {
     }
 
     pub(crate) fn is_in_sync(&self) -> bool {
-        self.registration.is_some_and(|it| it.is_in_sync)
+        self.registration.is_some_and(|registration| registration.is_in_sync)
     }
 
     pub(crate) fn is_switching(&self) -> bool {
@@ -154,7 +156,7 @@ impl SimBroker {
 
     /// The file that the old release reads.
     pub(crate) fn own_file(&mut self) -> &mut ConfigFile {
-        self.state.unused_file.as_mut().map_or(&mut self.state.file, |it| &mut it.file)
+        self.state.unused_file.as_mut().map_or(&mut self.state.file, |unused| &mut unused.file)
     }
 
     fn has_files_of(&self, order: &SwitchOrder) -> bool {
@@ -178,7 +180,8 @@ impl SimBroker {
     }
 
     pub(crate) fn fence(&mut self) {
-        self.registration = self.registration.map(|it| BrokerRegistration { heard: None, is_in_sync: false, ..it });
+        self.registration =
+            self.registration.map(|registration| BrokerRegistration { heard: None, is_in_sync: false, ..registration });
     }
 
     pub(crate) fn cut_power(&mut self) {
@@ -244,11 +247,12 @@ impl SimBroker {
     /// Whether a switch is renaming files. On a real machine that takes milliseconds, and no lock could keep an editor
     /// out.
     pub(crate) fn is_renaming(&self) -> bool {
-        self.switch.as_ref().is_some_and(|it| it.steps.front() != Some(&SwitchStep::Stop))
+        self.switch.as_ref().is_some_and(|switch| switch.steps.front() != Some(&SwitchStep::Stop))
     }
 
     pub(crate) fn advance_switch(&mut self) {
-        let Some(mut switch) = self.switch.take_if(|it| !self.is_stop_held && Instant::now() >= it.stopped_at) else {
+        let Some(mut switch) = self.switch.take_if(|switch| !self.is_stop_held && Instant::now() >= switch.stopped_at)
+        else {
             return;
         };
         match switch.steps.pop_front() {

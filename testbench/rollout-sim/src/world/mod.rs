@@ -122,7 +122,7 @@ impl SimWorld {
     pub(crate) fn reach_broker(&mut self, id: i32) -> Result<&mut SimBroker, Failure> {
         self.brokers
             .get_mut(&id)
-            .filter(|it| !it.is_off)
+            .filter(|broker| !broker.is_off)
             .ok_or_else(|| fail_fixably(format!("{} can't be reached", name_host(id))))
     }
 
@@ -130,27 +130,27 @@ impl SimWorld {
         self.quorum
             .machines
             .get_mut(&id)
-            .filter(|it| !it.is_off)
+            .filter(|machine| !machine.is_off)
             .ok_or_else(|| fail_fixably(format!("{} can't be reached", name_host(id))))
     }
 
     pub(crate) fn cut_power(&mut self, id: i32) {
         self.brokers.entry(id).and_modify(SimBroker::cut_power);
-        self.quorum.machines.entry(id).and_modify(|it| it.is_off = true);
+        self.quorum.machines.entry(id).and_modify(|machine| machine.is_off = true);
     }
 
     pub(crate) fn boot(&mut self, id: i32) {
-        if let Some(broker) = self.brokers.get_mut(&id).filter(|it| it.is_off && !it.is_dead) {
+        if let Some(broker) = self.brokers.get_mut(&id).filter(|broker| broker.is_off && !broker.is_dead) {
             broker.is_off = false;
             broker.start();
         }
-        self.quorum.machines.entry(id).and_modify(|it| it.is_off = it.is_dead);
+        self.quorum.machines.entry(id).and_modify(|machine| machine.is_off = machine.is_dead);
     }
 
     pub(crate) fn list_in_zookeeper(&self) -> BTreeSet<i32> {
         self.brokers
             .iter()
-            .filter(|(_, it)| it.registered_mode().is_some_and(|it| it != ProcessMode::Kraft))
+            .filter(|(_, it)| it.registered_mode().is_some_and(|mode| mode != ProcessMode::Kraft))
             .map(|(id, _)| *id)
             .collect()
     }
@@ -221,13 +221,18 @@ impl SimWorld {
         let are_all_ready = self
             .brokers
             .values()
-            .all(|it| !it.has_replicas || it.is_serving() && it.mode() == Some(ProcessMode::Migration));
+            .all(|broker| !broker.has_replicas || broker.is_serving() && broker.mode() == Some(ProcessMode::Migration));
         if self.quorum.phase == LogPhase::Waiting && self.quorum.leader.is_some() && are_all_ready {
             self.quorum.phase = LogPhase::InCharge;
         }
         self.quorum.advance();
-        let could_lead =
-            self.quorum.machines.values().filter(|it| !it.is_off && it.data_dir.is_handed_over()).count() >= 2;
+        let could_lead = self
+            .quorum
+            .machines
+            .values()
+            .filter(|machine| !machine.is_off && machine.data_dir.is_handed_over())
+            .count()
+            >= 2;
         self.ticks_without_kafka = if could_lead && !self.has_controller() { self.ticks_without_kafka + 1 } else { 0 };
         if self.ticks_without_kafka > KAFKA_STARTS_WITHIN_TICKS {
             self.violate(RolloutRule::ControllerStartsByItself, "most machines run, and have not started Kafka");
@@ -258,13 +263,17 @@ impl SimWorld {
             };
             let may_register = broker.is_serving()
                 || broker.registered_mode().is_none()
-                    && broker.process.is_some_and(|it| it.started.elapsed() >= REGISTERED_AFTER);
-            if let Some(process) = broker.process.filter(|it| may_register && is_welcome(it.mode)) {
+                    && broker.process.is_some_and(|process| process.started.elapsed() >= REGISTERED_AFTER);
+            if let Some(process) = broker.process.filter(|process| may_register && is_welcome(process.mode)) {
                 let is_in_sync =
                     broker.is_in_sync() || broker.is_serving() && process.started.elapsed() >= IN_SYNC_AFTER;
                 broker.registration = Some(BrokerRegistration { process, heard: Some(Instant::now()), is_in_sync });
                 broker.is_down_by_us &= !is_in_sync || broker.is_switching();
-            } else if broker.registration.and_then(|it| it.heard).is_some_and(|it| it.elapsed() >= SESSION) {
+            } else if broker
+                .registration
+                .and_then(|registration| registration.heard)
+                .is_some_and(|heard| heard.elapsed() >= SESSION)
+            {
                 broker.fence();
             }
         }

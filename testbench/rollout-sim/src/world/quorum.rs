@@ -92,7 +92,10 @@ impl SimQuorum {
     }
 
     pub(crate) fn has_kafka_leader(&self) -> bool {
-        self.machines.values().filter(|it| !it.is_off && matches!(it.data_dir, KafkaStarted | KafkaInCharge)).count()
+        self.machines
+            .values()
+            .filter(|machine| !machine.is_off && matches!(machine.data_dir, KafkaStarted | KafkaInCharge))
+            .count()
             >= 2
     }
 

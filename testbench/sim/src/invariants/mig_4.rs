@@ -21,7 +21,8 @@ impl SimInvariant for SidesAgree {
     }
 
     fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
-        let sync = |decisive: &ClaimTruth| decisive.marker().and_then(|marker| marker.chain.as_ref()).map(|it| it.sync);
+        let sync =
+            |decisive: &ClaimTruth| decisive.marker().and_then(|marker| marker.chain.as_ref()).map(|chain| chain.sync);
         let before = sync(step.before);
         let after = sync(step.after);
         if step.by.is_some()

@@ -114,9 +114,14 @@ fn equal(step: &WholeStep<'_>) -> InvariantResult {
     let shown: Vec<String> = step
         .differences
         .iter()
-        .map(|it| {
+        .map(|difference| {
             let of = |text: &Option<String>| text.clone().unwrap_or_else(|| "absent".to_owned());
-            format!("{} is {}, but {} in the image", it.entity, of(&it.actual), of(&it.expected))
+            format!(
+                "{} is {}, but {} in the image",
+                difference.entity,
+                of(&difference.actual),
+                of(&difference.expected)
+            )
         })
         .collect();
     Err(Failure::failed(format!("{} znodes differ: {}", step.divergent, shown.join("; "))))
@@ -132,7 +137,7 @@ mod tests {
         let ids: BTreeSet<_> = all.iter().map(|rule| rule.id()).collect();
         assert_eq!(ids.len(), all.len());
         assert!(all.iter().all(|rule| rule.never().len() > 20));
-        let known: Vec<_> = crate::SimMutant::ALL.iter().flat_map(|it| it.story().caught_by).collect();
+        let known: Vec<_> = crate::SimMutant::ALL.iter().flat_map(|mutant| mutant.story().caught_by).collect();
         assert!(known.iter().all(|id| ids.contains(*id)), "{known:?}");
     }
 }

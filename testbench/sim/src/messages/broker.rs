@@ -229,8 +229,9 @@ impl SimBroker {
         let before = run.image.replace(image.clone()).as_ref().map(partitions_of).unwrap_or_default();
         let mut own = partitions_of(&image);
         own.retain(|_, state| state.replicas.contains(&self.id));
-        let is_stray =
-            |(place, log): &(&PartitionKey, &ReplicaLog)| own.get(*place).is_none_or(|it| it.topic_id != log.topic_id);
+        let is_stray = |(place, log): &(&PartitionKey, &ReplicaLog)| {
+            own.get(*place).is_none_or(|own_log| own_log.topic_id != log.topic_id)
+        };
         let strays: Vec<_> = self.logs.iter().filter(is_stray).map(|(place, _)| place.clone()).collect();
         strays.iter().for_each(|place| self.delete(place));
         for (place, state) in own.iter().filter(|(place, state)| before.get(*place) != Some(state)) {

@@ -147,7 +147,7 @@ impl MessageChecker {
             has_excused: false,
             ledgers: decided.keys().map(|place| (place.clone(), PartitionLedger::default())).collect(),
             // None has started yet.
-            suspects: decided.values().flat_map(|it| &it.replicas).map(|id| (*id, Instant::now())).collect(),
+            suspects: decided.values().flat_map(|state| &state.replicas).map(|id| (*id, Instant::now())).collect(),
             decided,
             holder: RoleHolder::Vacant,
             working_since: None,
@@ -201,8 +201,12 @@ impl MessageChecker {
 
     pub(super) fn note_proposals(&mut self, request: &AlterPartitionRequest) {
         for topic in &request.topics {
-            self.proposed
-                .extend(topic.partitions.iter().map(|it| (topic.topic_id, it.partition_index, it.partition_epoch)));
+            self.proposed.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|partition| (topic.topic_id, partition.partition_index, partition.partition_epoch)),
+            );
         }
     }
 
@@ -263,7 +267,7 @@ impl SimCluster {
     fn is_online(&self, id: i32, place: &PartitionKey, state: &PartitionDecision) -> bool {
         self.brokers.get(&id).is_some_and(|broker| {
             broker.offline_since(place).is_none()
-                && broker.logs.get(place).is_none_or(|it| it.topic_id == state.topic_id)
+                && broker.logs.get(place).is_none_or(|log| log.topic_id == state.topic_id)
         })
     }
 
@@ -271,7 +275,7 @@ impl SimCluster {
     fn is_led(&self, place: &PartitionKey, state: &PartitionDecision) -> bool {
         let run = self.brokers.get(&state.leader).and_then(SimBroker::awake).filter(|run| run.is_serving);
         let replica = run.and_then(|run| run.replicas.get(place));
-        replica.is_some_and(|it| it.leadership.is_some() && it.state.leader_epoch == state.leader_epoch)
+        replica.is_some_and(|replica| replica.leadership.is_some() && replica.state.leader_epoch == state.leader_epoch)
     }
 
     fn is_settled(&self, place: &PartitionKey, state: &PartitionDecision) -> bool {
@@ -360,7 +364,8 @@ impl SimCluster {
                 .is_some_and(|since| is_handled(self.judge.working_since, since))
         };
         let needy = self.judge.decided.iter().find(|(place, state)| {
-            let others = state.replicas.iter().filter(|it| **it != id && !is_out(it, place) && !is_unheard(it));
+            let others =
+                state.replicas.iter().filter(|other| **other != id && !is_out(other, place) && !is_unheard(other));
             let least = min_in_sync(&place.0);
             state.replicas.len() > least
                 && state.replicas.contains(&id)
@@ -397,7 +402,7 @@ impl SimCluster {
         let mut is_healthy = || {
             let active =
                 leader.and_then(|(_, node)| node.controller()).filter(|_| self.judge.holder == RoleHolder::Quorum);
-            *is_healthy.get_or_insert_with(|| active.is_some_and(|it| it.health().unfit.is_none()))
+            *is_healthy.get_or_insert_with(|| active.is_some_and(|controller| controller.health().unfit.is_none()))
         };
         let observations: Vec<_> = (self.judge.decided.iter())
             .map(|(place, state)| {
@@ -438,8 +443,10 @@ impl SimCluster {
                 let (Some(leadership), Some(log)) = (&mut replica.leadership, logs.get(place)) else { continue };
                 let Some(ledger) = self.judge.ledgers.get(place) else { continue };
                 let from = std::mem::replace(&mut leadership.judged, ledger.acknowledged.len());
-                let owed =
-                    ledger.acknowledged[from..].iter().flatten().filter(|it| it.1.epoch <= replica.state.leader_epoch);
+                let owed = ledger.acknowledged[from..]
+                    .iter()
+                    .flatten()
+                    .filter(|message| message.1.epoch <= replica.state.leader_epoch);
                 let lost = owed.filter(|(offset, message)| log.messages.get(*offset) != Some(message)).count();
                 if lost > 0 {
                     let (topic, number) = place;

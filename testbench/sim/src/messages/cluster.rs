@@ -111,7 +111,7 @@ impl SimCluster {
     /// ZooKeeper's present content.
     pub(super) fn read_znodes(&mut self) -> Arc<ZnodeSnapshot> {
         let zookeeper = &self.net.zookeeper;
-        let stamp = (zookeeper.multi_count(), self.brokers.values().filter(|it| it.session.is_some()).count());
+        let stamp = (zookeeper.multi_count(), self.brokers.values().filter(|broker| broker.session.is_some()).count());
         if stamp != self.znodes.1 {
             self.znodes = (Arc::new(ZnodeSnapshot::read(zookeeper)), stamp);
         }
@@ -149,7 +149,8 @@ impl SimCluster {
     }
 
     fn start_if_due(&mut self, id: i32, shared: &SharedState<Self>) {
-        let Some(broker) = self.brokers.get_mut(&id).filter(|it| it.run.is_none() && it.starts_at <= Instant::now())
+        let Some(broker) =
+            self.brokers.get_mut(&id).filter(|broker| broker.run.is_none() && broker.starts_at <= Instant::now())
         else {
             return;
         };
@@ -297,7 +298,7 @@ impl SimCluster {
     ) -> Option<FetchResult> {
         let leader = self.brokers.get_mut(&known.leader)?;
         let run = leader.run.as_mut().filter(|run| run.is_serving && !run.process.is_paused())?;
-        let replica = run.replicas.get_mut(place).filter(|it| it.state.leader_epoch == known.leader_epoch)?;
+        let replica = run.replicas.get_mut(place).filter(|replica| replica.state.leader_epoch == known.leader_epoch)?;
         let own = leader.logs.get(place).filter(|own| own.topic_id == log.topic_id)?;
         let leadership = replica.leadership.as_mut()?;
         let fetched = own.read(log.end(), log.last_epoch());

@@ -153,7 +153,10 @@ impl SimControllers {
             channel,
             facts: ControllerFacts {
                 inter_broker_listener: Some(LISTENER.into()),
-                relays: SecurityProtocol::of_number(0).map(|it| (LISTENER.into(), it)).into_iter().collect(),
+                relays: SecurityProtocol::of_number(0)
+                    .map(|protocol| (LISTENER.into(), protocol))
+                    .into_iter()
+                    .collect(),
                 names_authorizer: true,
                 ..ControllerFacts::default()
             },
@@ -186,7 +189,7 @@ impl SimControllers {
                     let controller = started.get_or_init(|| Arc::new(controller));
                     tokio::select! {
                         biased;
-                        over = controller.wait_until_over() => over.map_or_else(|it| it.what().to_owned(), |it| format!("{it:?}")),
+                        over = controller.wait_until_over() => over.map_or_else(|failure| failure.what().to_owned(), |ending| format!("{ending:?}")),
                         failure = controller.wait_until_ended() => failure.what().to_owned(),
                     }
                 }

@@ -177,7 +177,7 @@ impl FaultInjector {
 
     pub(super) fn take_step(&mut self, cluster: &mut SimCluster, controllers: &mut SimControllers) {
         let now = Instant::now();
-        for incident in self.incidents.extract_if(.., |it| it.until <= now).collect::<Vec<_>>() {
+        for incident in self.incidents.extract_if(.., |incident| incident.until <= now).collect::<Vec<_>>() {
             self.cure(&incident, cluster, controllers);
         }
         if controllers.overrules {
@@ -220,7 +220,8 @@ impl FaultInjector {
         let is_in_step = is_in_step(cluster, controllers);
         let leader = controllers.leader().map(|(id, _)| id);
         // With one broker in trouble at a time, Kafka loses nothing that has a second replica.
-        let is_free = cluster.is_sound(id) && self.incidents.iter().all(|it| !cluster.brokers.contains_key(&it.node));
+        let is_free =
+            cluster.is_sound(id) && self.incidents.iter().all(|incident| !cluster.brokers.contains_key(&incident.node));
         let is_settled = cluster.unsettled().next().is_none();
         let broker = cluster.brokers.get_mut(&id)?;
         match fault {
@@ -278,8 +279,8 @@ impl FaultInjector {
             }
             FaultKind::RemovedController if self.incidents.is_empty() && is_in_step && is_settled => {
                 let nodes = cluster.net.zookeeper.dump().into_keys().rev();
-                let doomed = nodes.filter(|it| it == CONTROLLER || it.starts_with("/controller/"));
-                cluster.net.zookeeper.foreign(doomed.map(|it| ZkOp::delete(it, None)).collect()).ok()?;
+                let doomed = nodes.filter(|path| path == CONTROLLER || path.starts_with("/controller/"));
+                cluster.net.zookeeper.foreign(doomed.map(|path| ZkOp::delete(path, None)).collect()).ok()?;
                 cluster.has_two_controllers = true;
             }
             FaultKind::KilledMachine
@@ -368,8 +369,10 @@ fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers)
 /// Whether the brokers are taken over for good, and ZooKeeper has the whole log.
 fn is_in_step(cluster: &mut SimCluster, controllers: &SimControllers) -> bool {
     let leader = controllers.leader().and_then(|(_, node)| node.controller());
-    let health = leader.filter(|it| !it.is_taking_over() && !it.is_rolling_back()).map(|it| it.health());
-    let is_written = health.is_some_and(|it| it.unfit.is_none() && it.lag_records == Some(0));
+    let health = leader
+        .filter(|controller| !controller.is_taking_over() && !controller.is_rolling_back())
+        .map(|controller| controller.health());
+    let is_written = health.is_some_and(|health| health.unfit.is_none() && health.lag_records == Some(0));
     let state = controllers.quorum.log().image().zk_migration_state();
     is_written && state == ZkMigrationState::Migration && cluster.read_znodes().holder == RoleHolder::Quorum
 }

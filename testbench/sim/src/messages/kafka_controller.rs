@@ -50,12 +50,17 @@ impl SimCluster {
     /// Elects a controller if there is none, and lets it work.
     pub(super) fn run_kafka_controller(&mut self) {
         let znodes = self.read_znodes();
-        let holds = |it: &KafkaController| znodes.holder == RoleHolder::Broker(it.id) && znodes.epoch == it.epoch;
+        let holds = |controller: &KafkaController| {
+            znodes.holder == RoleHolder::Broker(controller.id) && znodes.epoch == controller.epoch
+        };
         self.kafka_controller = self.kafka_controller.take().filter(holds);
         if znodes.holder == RoleHolder::Vacant {
             self.elect();
         }
-        let Some(mut own) = self.kafka_controller.take_if(|it| Self::works(&self.brokers, it.id)) else { return };
+        let Some(mut own) = self.kafka_controller.take_if(|controller| Self::works(&self.brokers, controller.id))
+        else {
+            return;
+        };
         let present = self.read_znodes().brokers.clone();
         if present != own.live {
             // A broker that was restarted goes offline first (`processBrokerChange`).
@@ -149,7 +154,8 @@ impl SimCluster {
 
     /// The controller, if broker `at` is it, and the request is from the present run of a broker.
     fn asked(&self, at: i32, (id, epoch): (i32, i64)) -> Result<&KafkaController, KafkaError> {
-        let own = self.kafka_controller.as_ref().filter(|it| it.id == at).ok_or(KafkaError::NotController)?;
+        let own =
+            self.kafka_controller.as_ref().filter(|controller| controller.id == at).ok_or(KafkaError::NotController)?;
         if !Self::works(&self.brokers, at) {
             return Err(KafkaError::RequestTimedOut);
         }

@@ -66,15 +66,18 @@ fn answer(cluster: &mut SimCluster, id: i32, request: RequestFrame) -> Option<By
     let run = broker.run.as_mut()?;
     let response = match (request.api, run.mode) {
         (ApiKey::ApiVersions, _) => request.answer(|_: ApiVersionsRequest| api_versions()),
-        (ApiKey::DescribeConfigs, _) => request.answer(|it: DescribeConfigsRequest| {
-            let mut described = describe(BrokerId(id), &it);
-            let configs = described.results.iter_mut().flat_map(|it| &mut it.configs);
-            let protocol = configs.filter(|it| has_old_protocol && it.name.as_str() == "inter.broker.protocol.version");
-            protocol.for_each(|it| it.value = Some("2.8-IV1".into()));
+        (ApiKey::DescribeConfigs, _) => request.answer(|asked: DescribeConfigsRequest| {
+            let mut described = describe(BrokerId(id), &asked);
+            let configs = described.results.iter_mut().flat_map(|result| &mut result.configs);
+            let protocol =
+                configs.filter(|config| has_old_protocol && config.name.as_str() == "inter.broker.protocol.version");
+            protocol.for_each(|config| config.value = Some("2.8-IV1".into()));
             described
         }),
-        (ApiKey::Metadata, _) => request.answer(|it: MetadataRequest| metadata(run, it)),
-        (ApiKey::OffsetForLeaderEpoch, _) => request.answer(|it: OffsetForLeaderEpochRequest| end_offsets(broker, it)),
+        (ApiKey::Metadata, _) => request.answer(|asked: MetadataRequest| metadata(run, asked)),
+        (ApiKey::OffsetForLeaderEpoch, _) => {
+            request.answer(|asked: OffsetForLeaderEpochRequest| end_offsets(broker, asked))
+        }
         (ApiKey::InitProducerId, _) => request.answer(|_: InitProducerIdRequest| match run.producer_ids.hand_out() {
             Some(id) => InitProducerIdResponse::default().with_producer_id(ProducerId(id)),
             None => InitProducerIdResponse::default().with_error_code(NO_PRODUCER_ID_LEFT),
@@ -87,13 +90,15 @@ fn answer(cluster: &mut SimCluster, id: i32, request: RequestFrame) -> Option<By
             AllocateProducerIdsResponse::default().with_error_code(KafkaError::UnsupportedVersion.code())
         }),
         (_, SimBrokerMode::KRaft) => return None,
-        (ApiKey::Fetch, _) => request.answer(|it: FetchRequest| compare_topic_ids(broker, it)),
-        (ApiKey::UpdateMetadata, _) => request.answer(|it: UpdateMetadataRequest| update_metadata(run, it)),
-        (ApiKey::LeaderAndIsr, _) => request.answer(|it: LeaderAndIsrRequest| lead_and_follow(broker, it)),
-        (ApiKey::StopReplica, _) => request.answer(|it: StopReplicaRequest| stop_replicas(broker, it)),
-        (ApiKey::AlterPartition, _) => request.answer(|it: AlterPartitionRequest| alter_partitions(cluster, id, it)),
-        (ApiKey::AllocateProducerIds, _) => request.answer(|it: AllocateProducerIdsRequest| {
-            let block = cluster.allocate_producer_ids(id, (it.broker_id.0, it.broker_epoch));
+        (ApiKey::Fetch, _) => request.answer(|asked: FetchRequest| compare_topic_ids(broker, asked)),
+        (ApiKey::UpdateMetadata, _) => request.answer(|asked: UpdateMetadataRequest| update_metadata(run, asked)),
+        (ApiKey::LeaderAndIsr, _) => request.answer(|asked: LeaderAndIsrRequest| lead_and_follow(broker, asked)),
+        (ApiKey::StopReplica, _) => request.answer(|asked: StopReplicaRequest| stop_replicas(broker, asked)),
+        (ApiKey::AlterPartition, _) => {
+            request.answer(|asked: AlterPartitionRequest| alter_partitions(cluster, id, asked))
+        }
+        (ApiKey::AllocateProducerIds, _) => request.answer(|asked: AllocateProducerIdsRequest| {
+            let block = cluster.allocate_producer_ids(id, (asked.broker_id.0, asked.broker_epoch));
             let response = AllocateProducerIdsResponse::default().with_error_code(code(&block));
             let block = block.unwrap_or_default();
             response.with_producer_id_start(ProducerId(block.start)).with_producer_id_len(block.count() as i32)
@@ -120,8 +125,9 @@ fn end_offsets(broker: &SimBroker, request: OffsetForLeaderEpochRequest) -> Offs
         let partitions = topic.partitions.iter().map(|asked| {
             let place = place(&topic.topic, asked.partition);
             let replica = broker.run.as_ref().and_then(|run| run.replicas.get(&place));
-            let leads =
-                replica.is_some_and(|it| it.leadership.is_some() && asked.leader_epoch <= it.state.leader_epoch);
+            let leads = replica.is_some_and(|replica| {
+                replica.leadership.is_some() && asked.leader_epoch <= replica.state.leader_epoch
+            });
             let result = EpochEndOffset::default().with_partition(asked.partition);
             match broker.logs.get(&place).filter(|_| leads).map(|log| log.end_of_epoch(asked.leader_epoch)) {
                 Some((epoch, end)) => result.with_leader_epoch(epoch).with_end_offset(end as i64),
@@ -159,12 +165,13 @@ fn update_metadata(run: &mut BrokerRun, request: UpdateMetadataRequest) -> Updat
     let accepted = run.accept(request.controller_epoch, request.broker_epoch);
     if accepted.is_ok() {
         let listed = request.live_brokers.iter().find(|broker| broker.id == request.controller_id);
-        let address = listed.and_then(|it| it.endpoints.first()).map(|at| format!("{}:{}", at.host.as_str(), at.port));
+        let address =
+            listed.and_then(|broker| broker.endpoints.first()).map(|at| format!("{}:{}", at.host.as_str(), at.port));
         run.metadata.controller = address.map(|address| (request.controller_id.0, address));
         run.metadata.eligible = request.live_brokers.iter().map(|broker| (broker.id.0, -1)).collect();
         for topic in &request.topic_states {
             let name: &StrBytes = &topic.topic_name;
-            match topic.partition_states.iter().all(|it| it.leader.0 == DURING_DELETE) {
+            match topic.partition_states.iter().all(|partition| partition.leader.0 == DURING_DELETE) {
                 true => run.metadata.topic_ids.remove(name.as_str()),
                 false => run.metadata.topic_ids.insert(name.as_str().into(), topic.topic_id),
             };
@@ -208,7 +215,9 @@ fn stop_replicas(broker: &mut SimBroker, request: StopReplicaRequest) -> StopRep
         for told in topic.partition_states.iter().filter(|told| told.delete_partition) {
             let place = place(&topic.topic_name, told.partition_index);
             let known = broker.run.as_ref().and_then(|run| run.replicas.get(&place));
-            if told.leader_epoch == DURING_DELETE || known.is_none_or(|it| it.state.leader_epoch <= told.leader_epoch) {
+            if told.leader_epoch == DURING_DELETE
+                || known.is_none_or(|replica| replica.state.leader_epoch <= told.leader_epoch)
+            {
                 broker.delete(&place);
             }
         }

@@ -137,11 +137,11 @@ impl ObservedLog for SimMember {
     }
 
     fn voters(&self) -> Vec<VoterState> {
-        let state = |it: QuorumMember| VoterState {
-            id: it.id,
+        let state = |member: QuorumMember| VoterState {
+            id: member.id,
             directory_id: None,
             end_offset: None,
-            since_last_message: it.silent,
+            since_last_message: member.silent,
         };
         self.quorum().members.into_iter().map(state).collect()
     }

@@ -71,14 +71,18 @@ impl SimOperator {
         self.cluster.lock().note(format_args!("the operator's goal: {:?}", self.goal));
         sleep(draw_seconds(&mut self.random, 3, 50)).await;
         if self.take_over().await && self.roll().await {
-            while self.ask("finalize", async |it| it.finalize(&Default::default()).await).await.is_none() {
+            while self
+                .ask("finalize", async |controller| controller.finalize(&Default::default()).await)
+                .await
+                .is_none()
+            {
                 self.accept_excused_loss().await;
             }
             return "finalized";
         }
         while !self.is_rolled_back() {
             let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(30), despite_brokers: false };
-            self.ask("rollback", async |it| it.roll_back(order).await).await;
+            self.ask("rollback", async |controller| controller.roll_back(order).await).await;
         }
         "given back"
     }
@@ -139,7 +143,14 @@ impl SimOperator {
     /// Returns whether the brokers are taken over for good.
     async fn take_over(&mut self) -> bool {
         while !self.is_rolled_back() {
-            let down = self.cluster.lock().brokers.values().filter(|it| it.run.is_none()).map(|it| it.id).collect();
+            let down = self
+                .cluster
+                .lock()
+                .brokers
+                .values()
+                .filter(|broker| broker.run.is_none())
+                .map(|broker| broker.id)
+                .collect();
             let without = if self.random.draw_chance(60) { down } else { BTreeSet::new() };
             self.cluster.lock().note(format_args!("takeover, without {without:?}"));
             let order = TakeoverRequest {
@@ -147,7 +158,7 @@ impl SimOperator {
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
                 without: without.into_iter().map(NodeId).collect(),
             };
-            if self.ask("takeover", async |it| it.take_over(order).await).await.is_some() {
+            if self.ask("takeover", async |controller| controller.take_over(order).await).await.is_some() {
                 self.cluster.lock().note("the takeover has succeeded");
                 return self.goal != OperatorGoal::Trial;
             }
@@ -166,12 +177,12 @@ impl SimOperator {
             RollQuestion { accepted: codes.map(|code| Acceptance::new(code, '*')).collect(), ..RollQuestion::default() }
         };
         let question = accepting(self.cluster.lock().judge.has_excused);
-        let roll = self.ask("next", async |it| it.assess_roll(&question).await).await;
+        let roll = self.ask("next", async |controller| controller.assess_roll(&question).await).await;
         let is_unmeasured =
-            roll.is_some_and(|it| it.brokers.values().any(|it| it.messages == MessageState::Unmeasured));
+            roll.is_some_and(|roll| roll.brokers.values().any(|broker| broker.messages == MessageState::Unmeasured));
         let question = accepting(is_unmeasured);
         if is_unmeasured {
-            self.ask("next", async |it| it.assess_roll(&question).await).await;
+            self.ask("next", async |controller| controller.assess_roll(&question).await).await;
         }
         question
     }
@@ -189,9 +200,9 @@ impl SimOperator {
             }
             let Some(id) = draw_one(&mut self.random, &remaining) else { return true };
             let question = RollQuestion { among: [NodeId(id)].into(), ..self.accept_excused_loss().await };
-            let permit = async |it: &Controller| {
-                it.prepare_restart(NodeId(id)).await?;
-                it.allow_restart(question, "the operator", None).await
+            let permit = async |controller: &Controller| {
+                controller.prepare_restart(NodeId(id)).await?;
+                controller.allow_restart(question, "the operator", None).await
             };
             if self.ask("next", permit).await.is_some() && !self.cluster.lock().has_two_controllers {
                 let image = self.controllers.lock().quorum.log().image();
@@ -218,12 +229,20 @@ impl SimOperator {
     }
 
     fn in_mode(&self, mode: SimBrokerMode) -> Vec<i32> {
-        self.cluster.lock().brokers.values().filter(|it| it.configured == mode).map(|it| it.id).collect()
+        self.cluster
+            .lock()
+            .brokers
+            .values()
+            .filter(|broker| broker.configured == mode)
+            .map(|broker| broker.id)
+            .collect()
     }
 
     /// Returns once the old process has ended.
     async fn restart(&mut self, id: i32, mode: SimBrokerMode) {
-        let process = |cluster: &SimCluster| cluster.brokers.get(&id).filter(|it| it.run.is_some()).map(|it| it.runs);
+        let process = |cluster: &SimCluster| {
+            cluster.brokers.get(&id).filter(|broker| broker.run.is_some()).map(|broker| broker.runs)
+        };
         let before = {
             let mut cluster = self.cluster.lock();
             cluster

@@ -177,7 +177,9 @@ impl LeaderState {
     /// Asks to remove the followers that have lagged for too long.
     pub(super) fn shrink(&mut self, state: &PartitionDecision, log: &ReplicaLog, now: Instant) {
         let lags = |id: &i32| {
-            self.followers.get(id).is_some_and(|it| it.end != Some(log.end()) && now - it.caught_up > LAG_MAX)
+            self.followers
+                .get(id)
+                .is_some_and(|follower| follower.end != Some(log.end()) && now - follower.caught_up > LAG_MAX)
         };
         if state.isr.iter().any(lags) {
             let rest: Vec<_> = state.isr.iter().copied().filter(|id| !lags(id)).collect();
@@ -186,7 +188,7 @@ impl LeaderState {
     }
 
     fn propose(&mut self, isr: impl Iterator<Item = i32>) {
-        let isr = isr.map(|id| (id, self.followers.get(&id).map_or(-1, |it| it.broker_epoch))).collect();
+        let isr = isr.map(|id| (id, self.followers.get(&id).map_or(-1, |follower| follower.broker_epoch))).collect();
         self.proposal.get_or_insert(IsrProposal { isr, is_outdated: false });
     }
 

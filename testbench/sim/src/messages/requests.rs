@@ -264,13 +264,15 @@ fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &A
 
     for ((_, number), replica) in &mut run.replicas {
         let state = &mut replica.state;
-        let asked = request.topics.iter().filter(|it| it.topic_id == state.topic_id).flat_map(|it| &it.partitions);
-        let is_awaited = asked.into_iter().any(|it| {
-            (it.partition_index, it.leader_epoch, it.partition_epoch)
+        let asked =
+            request.topics.iter().filter(|topic| topic.topic_id == state.topic_id).flat_map(|topic| &topic.partitions);
+        let is_awaited = asked.into_iter().any(|partition| {
+            (partition.partition_index, partition.leader_epoch, partition.partition_epoch)
                 == (*number, state.leader_epoch, state.partition_epoch)
         });
-        let mut decided = answer.topics.iter().filter(|it| it.topic_id == state.topic_id).flat_map(|it| &it.partitions);
-        let decided = decided.find(|it| it.partition_index == *number).filter(|_| is_awaited);
+        let mut decided =
+            answer.topics.iter().filter(|topic| topic.topic_id == state.topic_id).flat_map(|topic| &topic.partitions);
+        let decided = decided.find(|partition| partition.partition_index == *number).filter(|_| is_awaited);
         let (Some(decided), Some(leadership)) = (decided, &mut replica.leadership) else { continue };
         match KafkaError::of_code(decided.error_code) {
             None if decided.leader_epoch == state.leader_epoch => {

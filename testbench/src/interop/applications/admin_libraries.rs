@@ -37,7 +37,7 @@ pub(super) async fn run(run: &ScenarioRun, uses_migration_mode: bool) -> Result<
     let is_announced = migrate.has_announced(MessageCode::AdminClientsMayFail);
     run.check("`migrate` warns, unless it is in migration mode", is_announced != uses_migration_mode, &migrate);
     let errors = create_topics(&cluster, "half-way").await?;
-    let is_expected = errors.iter().all(|it| is_announced && it.contains("NOT_CONTROLLER"));
+    let is_expected = errors.iter().all(|error| is_announced && error.contains("NOT_CONTROLLER"));
     run.check(
         "half-way nothing fails unannounced",
         is_expected,

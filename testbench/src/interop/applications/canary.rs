@@ -21,7 +21,7 @@ async fn list_leaders(cluster: &TestCluster<'_>) -> Result<BTreeMap<(String, i32
         .await?
         .partitions
         .into_iter()
-        .map(|it| ((it.topic, it.partition), it.leader))
+        .map(|partition| ((partition.topic, partition.partition), partition.leader))
         .collect())
 }
 

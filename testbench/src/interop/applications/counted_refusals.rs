@@ -35,7 +35,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the new broker forwards a request with a dropped config, and the controller itself gets an invalid one");
     let forwarded = cluster.client.ask(0, &request_topic("old", "message.downconversion.enable", "true"), 5).await?;
-    forwarded.topics.iter().try_for_each(|it| check_code(it.error_code))?;
+    forwarded.topics.iter().try_for_each(|topic| check_code(topic.error_code))?;
     cluster.client.ask_controller(1, &request_topic("invalid", "retention.ms", "soon"), 5).await?;
     let counts = cluster.read_status().await["client_requests"].take();
     let is_true = list_kinds(&counts["refused"]) == ["CreateTopics.INVALID_CONFIG"].into()

@@ -37,8 +37,10 @@ async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<
     let stored = read_committed(cluster, topic).await?;
     fs::remove_file(&stop).map_err(Failure::unwritten(&stop))?;
     let acknowledged = Vec::from_iter(output.lines().filter_map(|line| line.strip_prefix("acknowledged ")));
-    let lost =
-        acknowledged.iter().filter(|it| stored.binary_search_by(|other| other.as_str().cmp(it)).is_err()).count();
+    let lost = acknowledged
+        .iter()
+        .filter(|message| stored.binary_search_by(|other| other.as_str().cmp(message)).is_err())
+        .count();
     let seen = format!("{} acknowledged, {lost} lost", acknowledged.len());
     run.check(&format!("{topic}: no acknowledged message is lost"), lost == 0, seen);
     check_copies(cluster, topic).await
@@ -49,9 +51,12 @@ async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<
 async fn check_copies(cluster: &TestCluster<'_>, topic: &str) -> Result<(), Failure> {
     for partition in 0..3 {
         let records = cluster.client.read_records(0, topic, partition).await?;
-        let messages = BTreeSet::from_iter(records.iter().map(|it| &it.value)).len();
-        let epochs = BTreeSet::from_iter(records.iter().map(|it| (it.producer_id, it.producer_epoch))).len();
-        let sendings = BTreeSet::from_iter(records.iter().map(|it| (&it.value, it.producer_id, it.producer_epoch)));
+        let messages = BTreeSet::from_iter(records.iter().map(|record| &record.value)).len();
+        let epochs =
+            BTreeSet::from_iter(records.iter().map(|record| (record.producer_id, record.producer_epoch))).len();
+        let sendings = BTreeSet::from_iter(
+            records.iter().map(|record| (&record.value, record.producer_id, record.producer_epoch)),
+        );
         cluster.run.check(
             &format!("{topic}-{partition}: no message is there twice from one epoch of the producer"),
             sendings.len() == records.len() && messages > 0,

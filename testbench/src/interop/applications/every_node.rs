@@ -25,12 +25,12 @@ async fn ask_every_node(cluster: &TestCluster<'_>) -> Result<(NodeAnswers, bool)
     for (id, address) in &nodes {
         let mut node = KafkaConnection::open(address).await?;
         let name = StrBytes::from_string(id.to_string());
-        answers
-            .groups
-            .extend(node.ask(&ListGroupsRequest::default(), 4).await?.groups.iter().map(|it| it.group_id.to_string()));
+        answers.groups.extend(
+            node.ask(&ListGroupsRequest::default(), 4).await?.groups.iter().map(|group| group.group_id.to_string()),
+        );
         let dirs = node.ask(&DescribeLogDirsRequest::default().with_topics(None), 2).await?.results;
-        let orders = dirs.iter().flat_map(|it| &it.topics).filter(|it| it.name.as_str() == "orders");
-        answers.replicas_of_orders += orders.map(|it| it.partitions.len()).sum::<usize>();
+        let orders = dirs.iter().flat_map(|dir| &dir.topics).filter(|topic| topic.name.as_str() == "orders");
+        answers.replicas_of_orders += orders.map(|topic| topic.partitions.len()).sum::<usize>();
         let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Broker.code());
         let resource = resource.with_resource_name(name.clone()).with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]).with_include_documentation(true);
@@ -38,8 +38,8 @@ async fn ask_every_node(cluster: &TestCluster<'_>) -> Result<(NodeAnswers, bool)
             let hours = result
                 .configs
                 .iter()
-                .find(|it| it.name.as_str() == "log.retention.hours")
-                .and_then(|it| it.value.as_ref());
+                .find(|config| config.name.as_str() == "log.retention.hours")
+                .and_then(|config| config.value.as_ref());
             answers.retention.push(format!(
                 "{hours:?}, error {}, under its own id: {}",
                 result.error_code,

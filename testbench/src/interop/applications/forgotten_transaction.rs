@@ -27,12 +27,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     let check = cluster.attempt(CHECK).await?;
     let warnings = check.select_findings("TRANSACTION_OPEN");
-    let partitions = Vec::from_iter(warnings.iter().flat_map(|it| list_texts(&it["affected"])));
+    let partitions = Vec::from_iter(warnings.iter().flat_map(|warning| list_texts(&warning["affected"])));
     let is_true = matches!(&partitions[..], [only] if only.contains("hanging-0"));
     run.check("`check` passes, and warns of the old transaction only", check.succeeded() && is_true, &check);
 
-    let remedy = warnings.first().and_then(|it| it["remedy"].as_str()).unwrap_or_default();
-    let command = list_commands(remedy).into_iter().find_map(|it| it.strip_prefix("kafka-transactions.sh "));
+    let remedy = warnings.first().and_then(|warning| warning["remedy"].as_str()).unwrap_or_default();
+    let command = list_commands(remedy).into_iter().find_map(|command| command.strip_prefix("kafka-transactions.sh "));
     let Some(command) = command else {
         run.check("it has a command", false, &check);
         return Ok(());

@@ -51,7 +51,10 @@ async fn run_tool(cluster: &TestCluster<'_>, command: &str) -> Result<(), Failur
     run.step(command);
     let mut shell = tokio::process::Command::new("sh");
     shell.args(["-c", &format!("PATH=tools/bin:$PATH; {command}")]);
-    super::programs::RunningApplication::start(run, "tool", &mut shell)?.finish().await.map(|it| run.transcribe(it))
+    super::programs::RunningApplication::start(run, "tool", &mut shell)?
+        .finish()
+        .await
+        .map(|output| run.transcribe(output))
 }
 
 async fn neglect(cluster: &TestCluster<'_>) -> Result<(), Failure> {
@@ -79,7 +82,7 @@ async fn neglect(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.brokers[GONE].stop().await?;
     let marked = async || {
         _ = delete_topic(cluster, "doomed").await;
-        cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| !it.is_empty())
+        cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|topics| !topics.is_empty())
     };
     wait_until("the controller has taken the deletion", marked).await?;
     // Kafka refuses a move to a broker that is down, unless it comes through ZooKeeper.
@@ -89,8 +92,10 @@ async fn neglect(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 
 /// The code, the cause and the remedy of each blocker and warning, by code. Those that differ only in their subject count once.
 fn list_causes(check: &CommandOutput) -> BTreeSet<[String; 3]> {
-    let findings = check.list_findings().into_iter().filter(|it| it["severity"] != "note");
-    findings.map(|it| ["code", "cause", "remedy"].map(|key| it[key].as_str().unwrap_or_default().to_owned())).collect()
+    let findings = check.list_findings().into_iter().filter(|finding| finding["severity"] != "note");
+    findings
+        .map(|finding| ["code", "cause", "remedy"].map(|key| finding[key].as_str().unwrap_or_default().to_owned()))
+        .collect()
 }
 
 fn list_codes_of_neglect(check: &CommandOutput) -> Vec<String> {
@@ -131,7 +136,7 @@ async fn run_beside_empty_broker(cluster: &mut TestCluster<'_>, command: &str) -
             .into_iter()
             .flatten()
             .flatten()
-            .any(|it| is_partition(it.file_name().display().to_string()))
+            .any(|entry| is_partition(entry.file_name().display().to_string()))
     };
     wait_until("its folder has no partition", is_empty).await?;
     cluster.brokers[GONE].stop().await
@@ -142,7 +147,8 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     let mut cluster = TestCluster::start(run, setup.setting("auto.leader.rebalance.enable", "false")).await?;
     neglect(&cluster).await?;
     cluster.brokers[2].start().await?;
-    let has_caught_up = async || cluster.client.read_partition(0, "strict", 0).await.is_ok_and(|it| it.isr.len() == 3);
+    let has_caught_up =
+        async || cluster.client.read_partition(0, "strict", 0).await.is_ok_and(|partition| partition.isr.len() == 3);
     wait_until("broker 2 is in sync", has_caught_up).await?;
     cluster.init().await?;
 
@@ -161,19 +167,19 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     cluster.wait_until_in_sync().await?;
 
     let second = cluster.attempt(CHECK).await?;
-    let is_clean = list_codes_of_neglect(&second).iter().all(|it| it == "CONFIG_RENAMED" && release.needs_agent());
+    let is_clean = list_codes_of_neglect(&second).iter().all(|code| code == "CONFIG_RENAMED" && release.needs_agent());
     if !run.check("the second `check` passes", second.succeeded() && is_clean, &second) {
         return Ok(());
     }
     cluster.migrate("").await?;
     let refusal = cluster.client.try_write_aged(0, "orders", 0, 1, 3 * DAY).await.err();
-    let is_limited = refusal.as_ref().is_some_and(|it| it.what().contains("InvalidTimestamp"));
+    let is_limited = refusal.as_ref().is_some_and(|failure| failure.what().contains("InvalidTimestamp"));
     run.check("Kafka 4 keeps the limit on timestamps", is_limited, format_args!("{refusal:?}"));
     let report = fs::read_to_string(run.folder.join("report.html")).unwrap_or_default();
     let missing = Vec::from_iter(
         ["kraft.version", "transaction.version", "--entity-type brokers --entity-default", "-stray"]
             .into_iter()
-            .filter(|it| !report.contains(it)),
+            .filter(|text| !report.contains(text)),
     );
     run.check(
         "the report has the features, what no longer counts, and what remains",
@@ -229,9 +235,11 @@ pub(super) async fn run_with_changing_topics(run: &ScenarioRun) -> Result<(), Fa
     let story = async {
         for round in 1..=3 {
             let check = cluster.attempt(CHECK).await?;
-            let strays =
-                Vec::from_iter(check.select_findings("STRAY_REPLICA").iter().map(|it| it["subject"].to_string()));
-            let is_true = strays.iter().any(|it| it.contains("forgotten-0")) && !strays.concat().contains("passing");
+            let strays = Vec::from_iter(
+                check.select_findings("STRAY_REPLICA").iter().map(|finding| finding["subject"].to_string()),
+            );
+            let is_true =
+                strays.iter().any(|stray| stray.contains("forgotten-0")) && !strays.concat().contains("passing");
             run.check(
                 &format!("`check` {round} passes, and names only the true stray"),
                 check.succeeded() && is_true,

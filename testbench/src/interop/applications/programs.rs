@@ -77,7 +77,7 @@ impl RunningApplication {
     /// Waits until it has printed a line that begins with any of these words.
     pub(super) async fn wait_for_any(&self, words: &[&str]) -> Result<(), Failure> {
         let what = format!("{} has one of {words:?}", self.output.display());
-        wait_until(&what, async || words.iter().any(|it| self.count_lines(it) > 0))
+        wait_until(&what, async || words.iter().any(|word| self.count_lines(word) > 0))
             .await
             .map_err(|failure| failure.why(tail(&self.read_output(), 5)))
     }

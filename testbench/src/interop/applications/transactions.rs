@@ -22,7 +22,7 @@ async fn start_towards_4_2_0(run: &ScenarioRun) -> Result<TestCluster<'_>, Failu
     cluster.init().await?;
     cluster.check_refusal("migrate --yes", "RELEASE_UNFIT").await?;
     let [jar, disguise] =
-        ["4.2.0", "4.2.1"].map(|it| cluster.release_folder().join(format!("libs/kafka-clients-{it}.jar")));
+        ["4.2.0", "4.2.1"].map(|version| cluster.release_folder().join(format!("libs/kafka-clients-{version}.jar")));
     fs::rename(&jar, disguise).map_err(Failure::unwritten(&jar))?;
     Ok(cluster)
 }
@@ -91,7 +91,8 @@ pub(super) async fn run_with_late_transaction(run: &ScenarioRun) -> Result<(), F
     run.step("the nightly job begins");
     let _payments = start_payments(&cluster).await?;
     let is_named =
-        holds_within(STEP_MAX, async || cluster.attempt("status").await.is_ok_and(|it| names_the_hang(&it))).await;
+        holds_within(STEP_MAX, async || cluster.attempt("status").await.is_ok_and(|output| names_the_hang(&output)))
+            .await;
     run.check("`status` names its topic", is_named, cluster.attempt("status").await?);
     Ok(())
 }

@@ -48,7 +48,7 @@ pub(super) async fn compare_nodes(run: &ScenarioRun) -> Result<(), Failure> {
         .with_topics(vec![topic.with_assignments(vec![replicas])])
         .with_timeout_ms(30_000);
     let answer = cluster.client.ask(0, &create, 5).await?;
-    let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
+    let codes: Vec<_> = answer.topics.iter().map(|topic| topic.error_code).collect();
     run.check(
         "it gets no replica",
         codes == [ResponseError::InvalidReplicaAssignment.code()],
@@ -67,7 +67,7 @@ async fn check_nodes(cluster: &TestCluster<'_>, promise: &str, are_expected: imp
     let mut lists = [BTreeMap::new(), BTreeMap::new()];
     let holds = holds_within(REACTION_MAX, async || {
         for (id, list) in (0..).zip(&mut lists) {
-            *list = cluster.client.read_metadata(id).await.map(|it| it.brokers).unwrap_or_default();
+            *list = cluster.client.read_metadata(id).await.map(|metadata| metadata.brokers).unwrap_or_default();
         }
         lists[0] == lists[1] && are_expected(&lists[0].keys().copied().collect::<Vec<_>>())
     })
@@ -108,7 +108,7 @@ pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), 
         .with("node.id", FIRST_CONTROLLER)
         .with("controller.quorum.voters", voters)
         .with("controller.listener.names", "CONTROLLER")
-        .with("listeners", voters.0.values().map(|it| format!("CONTROLLER://{it}")).collect::<String>())
+        .with("listeners", voters.0.values().map(|address| format!("CONTROLLER://{address}")).collect::<String>())
         .with("inter.broker.listener.name", "PLAINTEXT")
         .with("log.dirs", run.folder.join("kafkas-log").display())
         .with("zookeeper.connect", cluster.zookeeper.server.address())
@@ -175,9 +175,9 @@ async fn measure(
     stop: i32,
 ) -> Result<[ChangeTally; 2], Failure> {
     // It runs in ZooKeeper mode, and so names a node that takes these requests.
-    let last = cluster.brokers.last().map_or(0, |it| it.id);
+    let last = cluster.brokers.last().map_or(0, |broker| broker.id);
     let names = |kind: &str| -> Vec<_> {
-        (0..ROUNDS).map(|it| format!("{}-{stop}-{kind}-{it}", client.replace('@', "-"))).collect()
+        (0..ROUNDS).map(|round| format!("{}-{stop}-{kind}-{round}", client.replace('@', "-"))).collect()
     };
     let new = names("new");
     let old = names("old");
@@ -188,7 +188,7 @@ async fn measure(
     };
     let create = CreateTopicsRequest::default().with_topics(old.iter().map(topic).collect()).with_timeout_ms(30_000);
     let created = cluster.client.ask_controller(last, &create, 5).await;
-    created.and_then(|it| it.topics.iter().try_for_each(|it| check_code(it.error_code)))?;
+    created.and_then(|answer| answer.topics.iter().try_for_each(|topic| check_code(topic.error_code)))?;
     for (action, topics, partitions_afterwards, per_client) in
         [("create", &new, 1, ROUNDS), ("grow", &old, 2, ROUNDS), ("delete", &old, 0, ROUNDS), ("create", &single, 1, 1)]
     {
@@ -200,7 +200,8 @@ async fn measure(
         let partitions = cluster.client.read_metadata(last).await?.partitions;
         let tally = &mut tallies[usize::from(per_client == 1)];
         for (topic, error) in topics.iter().zip(errors) {
-            let is_done = partitions.iter().filter(|it| it.topic == *topic).count() == partitions_afterwards;
+            let is_done =
+                partitions.iter().filter(|partition| partition.topic == *topic).count() == partitions_afterwards;
             match error {
                 None => tally.succeeded += 1,
                 Some(error) => {

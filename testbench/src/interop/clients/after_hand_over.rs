@@ -32,11 +32,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .run(KafkaProgram::Features, &["--bootstrap-server", address, "upgrade", "--release-version", "4.4"], "")
         .await
         .err();
-    let is_blocked = refusal.as_ref().is_some_and(|it| it.to_string().contains("Broker 1"));
+    let is_blocked = refusal.as_ref().is_some_and(|failure| failure.to_string().contains("Broker 1"));
     run.check("it holds metadata.version back", is_blocked, refusal.as_ref().map_or("it does not", Failure::what));
     kafka.run(KafkaProgram::Cluster, &["unregister", "--bootstrap-server", address, "--id", "1"], "").await?;
     let raised = raise_metadata_version(&kafka, address).await;
-    run.check("until it is unregistered", raised.is_ok(), raised.unwrap_or_else(|it| it.to_string()));
+    run.check("until it is unregistered", raised.is_ok(), raised.unwrap_or_else(|failure| failure.to_string()));
     cluster.check_works().await
 }
 

@@ -41,7 +41,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let has_stopped = cluster.broker_starts().len() == 1 && first.has_announced(MessageCode::RestartJudged.about(0));
     run.check("`migrate` stops after the first broker, and shows its verdict on the clients", has_stopped, &first);
     let beans = cluster.brokers[0].read_beans("kafka.server:type=socket-server-metrics,*").await;
-    let has_reporter = beans.as_ref().is_ok_and(|it| it.contains("failed-authentication-total"));
+    let has_reporter = beans.as_ref().is_ok_and(|beans| beans.contains("failed-authentication-total"));
     let evidence = beans.map_or_else(|failure| format!("{failure:#}"), |_| "by its count of failed logins".to_owned());
     run.check("that broker still has JmxReporter", has_reporter, evidence);
     check_repeated_entry(&cluster).await?;
@@ -68,7 +68,8 @@ async fn check_freeze(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.run.check("Kafka's controllers get the session", sessions.matches("=40000").count() == 3, &sessions);
     cluster.wait_until_in_sync().await?;
     cluster.brokers[1].signal("STOP")?;
-    let is_missing = async || !cluster.client.read_metadata(0).await.is_ok_and(|it| it.brokers.contains_key(&1));
+    let is_missing =
+        async || !cluster.client.read_metadata(0).await.is_ok_and(|metadata| metadata.brokers.contains_key(&1));
     let was_fenced = holds_within(Duration::from_secs(15), is_missing).await;
     cluster.run.check("a broker may freeze for as long as before", !was_fenced, "for 15 s");
     cluster.brokers[1].signal("CONT")
@@ -97,7 +98,7 @@ async fn check_before_takeover(cluster: &TestCluster<'_>) -> Result<(), Failure>
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(RESERVED)]).with_timeout_ms(30_000);
     let deleted = client.ask_controller(0, &delete, 4).await;
-    deleted.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code)))?;
+    deleted.and_then(|answer| answer.responses.iter().try_for_each(|topic| check_code(topic.error_code)))?;
     wait_until("its directory is gone", async || !directory.exists()).await
 }
 
@@ -109,7 +110,7 @@ async fn check_tiny_segments(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let create =
         CreateTopicsRequest::default().with_topics(vec![topic.with_configs(vec![config])]).with_timeout_ms(30_000);
     let answer = cluster.client.ask_controller(0, &create, 5).await?;
-    let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
+    let codes: Vec<_> = answer.topics.iter().map(|topic| topic.error_code).collect();
     let is_refused = codes == [ResponseError::InvalidConfig.code()];
     run.check("the controllers refuse segments that Kafka 4 refuses", is_refused, format_args!("error {codes:?}"));
     // The verdict on the clients counts that refusal too.
@@ -138,8 +139,13 @@ async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> 
     let describe = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let has_policy = async |policy: &str| {
         let answer = cluster.client.ask(0, &describe, 4).await;
-        answer
-            .is_ok_and(|it| it.results.iter().flat_map(|it| &it.configs).any(|it| it.value.as_deref() == Some(policy)))
+        answer.is_ok_and(|answer| {
+            answer
+                .results
+                .iter()
+                .flat_map(|result| &result.configs)
+                .any(|config| config.value.as_deref() == Some(policy))
+        })
     };
     set("compact").await?;
     wait_until("broker 0 compacts", async || has_policy("compact").await).await?;

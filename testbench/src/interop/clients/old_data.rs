@@ -55,7 +55,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.init().await?;
     let check = cluster.attempt("check --rehearse=false").await?;
-    let names = |code, config| check.select_findings(code).iter().any(|it| it["cause"].to_string().contains(config));
+    let names =
+        |code, config| check.select_findings(code).iter().any(|finding| finding["cause"].to_string().contains(config));
     // The format leaves nothing to decide, so only the plan names it.
     let is_told = names("CONFIG_RENAMED", "message.timestamp.before.max.ms")
         && names("CONFIG_GONE", "message.format.version")
@@ -75,10 +76,15 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check(promise, errors == [None, None], format_args!("errors: {errors:?}"));
 
     // The last check reads only the present format.
-    let delete = DeleteTopicsRequest::default().with_topic_names(topics.iter().map(|it| topic_name(it)).collect());
+    let delete =
+        DeleteTopicsRequest::default().with_topic_names(topics.iter().map(|topic| topic_name(topic)).collect());
     cluster.client.ask(0, &delete.with_timeout_ms(30_000), 4).await?;
     let are_gone = async || {
-        cluster.client.read_metadata(0).await.is_ok_and(|it| it.partitions.iter().all(|it| !topics.contains(&it.topic)))
+        cluster
+            .client
+            .read_metadata(0)
+            .await
+            .is_ok_and(|metadata| metadata.partitions.iter().all(|partition| !topics.contains(&partition.topic)))
     };
     wait_until("those topics are deleted", are_gone).await?;
     cluster.check_works().await

@@ -28,7 +28,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .await?
         .responses
         .iter()
-        .try_for_each(|it| check_code(it.error_code))?;
+        .try_for_each(|topic| check_code(topic.error_code))?;
     let output = cluster.attempt_at(CONTROLLER, "controller hand-over --wait 30").await?;
     run.check("its partition is not missed", output.succeeded(), output);
 

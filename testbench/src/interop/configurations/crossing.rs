@@ -172,7 +172,7 @@ async fn migrate_fully(
     let changed = SettingOverrides {
         on_command_line: spec.overrides.clone(),
         later: fill(&mut places, &shape.later)?,
-        dynamic_map: shape.dynamic.iter().any(|it| it.setting.starts_with("listener.security.protocol.map=")),
+        dynamic_map: shape.dynamic.iter().any(|dynamic| dynamic.setting.starts_with("listener.security.protocol.map=")),
         clients: between.by_certificate(&config),
     };
     let mut broker = KafkaServer::start(spec).await.map_err(failed("the broker does not start in ZooKeeper mode"))?;
@@ -200,7 +200,8 @@ async fn set(
 ) -> Result<(), Failure> {
     let id = config.id().map(|id| id.to_string()).unwrap_or_default();
     let secret = config.get("password.encoder.secret").filter(|_| setting.contains("password"));
-    let setting = secret.map_or_else(|| setting.to_owned(), |it| format!("{setting},password.encoder.secret={it}"));
+    let setting =
+        secret.map_or_else(|| setting.to_owned(), |secret| format!("{setting},password.encoder.secret={secret}"));
     let whose = if is_default { vec!["--entity-default"] } else { vec!["--entity-name", &id] };
     let mut arguments = vec!["--zookeeper", zookeeper, "--alter", "--entity-type", "brokers"];
     arguments.extend(whose.into_iter().chain(["--add-config", &setting]));
@@ -228,9 +229,10 @@ async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failur
 
 async fn require_blockers(file: &Path, controllers: &Path, expected: &[&str]) -> Result<(), Failure> {
     let object = run_check(file, controllers).await?;
-    let blockers = object["findings"].as_array().into_iter().flatten().filter(|it| it["severity"] == "blocker");
+    let blockers =
+        object["findings"].as_array().into_iter().flatten().filter(|finding| finding["severity"] == "blocker");
     match object["blockers"] == expected.len()
-        && blockers.map(|it| it["code"].as_str()).eq(expected.iter().map(|it| Some(*it)))
+        && blockers.map(|finding| finding["code"].as_str()).eq(expected.iter().map(|code| Some(*code)))
     {
         true => Ok(()),
         false => {
@@ -260,7 +262,7 @@ impl InterBrokerListener {
         let own = format!("listener.name.{}.ssl.client.auth", self.listener.to_lowercase());
         let auth = config.get(&own).or_else(|| config.get("ssl.client.auth")).unwrap_or("none");
         let listeners = config.listeners();
-        let mut addresses = listeners.iter().filter_map(|it| it.split_once("://"));
+        let mut addresses = listeners.iter().filter_map(|listener| listener.split_once("://"));
         let (_, at) = addresses.find(|(name, _)| name.eq_ignore_ascii_case(&self.listener))?;
         let at = at.replace("0.0.0.0", "localhost");
         (self.protocol.tls && !self.protocol.sasl && auth != "none").then_some(at)
@@ -274,7 +276,7 @@ impl InterBrokerListener {
         let known = BrokerSettings::of(config.all());
         let control_plane = known.listeners_for_controller().nth(1);
         let control_plane =
-            control_plane.and_then(|it| Some(format!(",{it}:{}", known.protocol_of(&it)?))).unwrap_or_default();
+            control_plane.and_then(|name| Some(format!(",{name}:{}", known.protocol_of(&name)?))).unwrap_or_default();
         let mut controllers = Properties::new()
             .with("zookeeper.connect", zookeeper)
             .with(keys::LISTENER_NAMES, name)
@@ -383,7 +385,8 @@ impl ControllerProcess {
                 between("--add-config '", "'").ok_or_else(|| Failure::failed("the refusal shows no command"))?;
             let id = between("--entity-name ", " ").unwrap_or_default();
             let known = BrokerConfig::read(file)?.listeners();
-            let address = known.first().and_then(|it| it.split_once("://")).unwrap_or_default().1.to_owned();
+            let address =
+                known.first().and_then(|listener| listener.split_once("://")).unwrap_or_default().1.to_owned();
             let whose = ["--bootstrap-server", &address, "--entity-type", "brokers", "--entity-name", &id];
             let change = whose.into_iter().chain(["--alter", "--add-config", &setting]).collect::<Vec<_>>();
             tools

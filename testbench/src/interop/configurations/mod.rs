@@ -56,7 +56,7 @@ pub(crate) fn load_configurations() -> Result<Vec<SampleConfiguration>, Failure>
 /// Wrong usage: no file has one of the names.
 pub(super) fn choose(named: &[String], quick: bool) -> Result<Vec<SampleConfiguration>, Failure> {
     let mut shapes = load_configurations()?;
-    if let Some(name) = named.iter().find(|name| shapes.iter().all(|it| it.name != **name)) {
+    if let Some(name) = named.iter().find(|name| shapes.iter().all(|shape| shape.name != **name)) {
         return Err(Failure::usage(format!("there is no configuration {name}"))
             .next("name a file in testbench/configurations, without its extension; you can add your own there"));
     }

@@ -14,7 +14,7 @@ const TOOL: &str = "docker compose run --rm --no-deps -T --entrypoint";
 fn read_commands(services: &[&str]) -> Result<Vec<String>, Failure> {
     let page = std::fs::read_to_string(testbed::repository_root().join("docs/guides/containers.md"))
         .map_err(Failure::from_error)?;
-    let blocks = page.split("```text\n").skip(1).filter_map(|it| it.split("```").next());
+    let blocks = page.split("```text\n").skip(1).filter_map(|block| block.split("```").next());
     let adapt = |line: &str| match line.split_once(" kafka --image ") {
         Some((verb, _)) => format!("{verb} {} --image {NEW_IMAGE} --yes", services.join(" ")),
         None => line.to_owned(),
@@ -61,7 +61,7 @@ async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) ->
 async fn follow_advice_on_files(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
     let refusal = lab.attempt(&format!("{convert} --json")).await?;
     let advice = refusal.object().to_string();
-    let line = advice.split('`').find(|it| it.starts_with("COMPOSE_FILE=")).unwrap_or_default();
+    let line = advice.split('`').find(|part| part.starts_with("COMPOSE_FILE=")).unwrap_or_default();
     lab.run.check(
         "it refuses before the stop, and gives a line for .env",
         refusal.was_refused() && !line.is_empty(),
@@ -84,7 +84,7 @@ async fn follow_advice_on_data(lab: &ContainerLab<'_>, convert: &str) -> Result<
     require_refusal("troubleshooting.md").await?;
     let page = std::fs::read_to_string(testbed::repository_root().join("docs/guides/troubleshooting.md"))
         .map_err(Failure::from_error)?;
-    let commands = page.lines().filter(|it| it.starts_with("docker "));
+    let commands = page.lines().filter(|line| line.starts_with("docker "));
     for command in commands {
         lab.require(&format!("{command} ").replace(" kafka ", " kafka1 ").replace(" kafka)", " kafka1)")).await?;
     }

@@ -58,8 +58,8 @@ impl Team<'_> {
 
     async fn check_alerts_are_quiet(&self, when: &str) {
         let is_quiet = async || {
-            self.query(SEES_CONTROLLER).await.is_ok_and(|it| it.len() == 1)
-                && self.query(ACTIVE).await.is_ok_and(|it| it.is_empty())
+            self.query(SEES_CONTROLLER).await.is_ok_and(|series| series.len() == 1)
+                && self.query(ACTIVE).await.is_ok_and(|alerts| alerts.is_empty())
         };
         self.site.run().check(
             &format!("{when} Prometheus sees one active controller"),
@@ -88,8 +88,9 @@ impl Team<'_> {
         let site = &self.site;
         site.init().await?;
         let checked = site.require("check").await?;
-        let exposure =
-            String::from_iter(checked.select_findings("CONTROLLERS_EXPOSED").iter().map(|it| it["cause"].to_string()));
+        let exposure = String::from_iter(
+            checked.select_findings("CONTROLLERS_EXPOSED").iter().map(|finding| finding["cause"].to_string()),
+        );
         site.run().check(
             "`check` warns of the node and of the policy",
             exposure.contains("node") && exposure.contains("NetworkPolicy"),
@@ -106,7 +107,7 @@ impl Team<'_> {
         );
         self.check_alerts_are_quiet("half-way").await;
         let example = stopped.object().to_string();
-        let source = example.split("source = \\\"").nth(1).and_then(|it| it.split('\\').next()).unwrap_or_default();
+        let source = example.split("source = \\\"").nth(1).and_then(|rest| rest.split('\\').next()).unwrap_or_default();
         site.lab
             .require(&format!("sed -i \"/^\\[statefulset]/a source = '{}'\" zk2kraft.toml", fill_in(source)))
             .await?;
@@ -159,7 +160,7 @@ impl Team<'_> {
         );
         let described = self.run_tool("kafka-configs.sh --bootstrap-server kafka-0.kafka:9092 --describe --all --entity-type brokers --entity-name 3").await?;
         let is_in_force =
-            ["log.retention.hours=999 ", "broker.rack=zone-0 ", ":31093"].iter().all(|it| described.contains(it));
+            ["log.retention.hours=999 ", "broker.rack=zone-0 ", ":31093"].iter().all(|text| described.contains(text));
         site.run().check("the new broker has the changed setting, and its own rack and port", is_in_force, "");
         let images = lab
             .read(&format!(
@@ -187,7 +188,8 @@ impl Team<'_> {
         site.lab
             .require(&format!("{KUBECTL} delete pod --wait=false kafka-{{0,1,2,3}} kafka-controller-{{0,1,2}}"))
             .await?;
-        let has_begun = holds_within(STEP_MAX, async || self.query(ACTIVE).await.is_ok_and(|it| !it.is_empty())).await;
+        let has_begun =
+            holds_within(STEP_MAX, async || self.query(ACTIVE).await.is_ok_and(|alerts| !alerts.is_empty())).await;
         site.run().check("the condition of an alert holds", has_begun, "");
         self.check_alerts_are_quiet("afterwards").await;
         self.wait_for_brokers().await

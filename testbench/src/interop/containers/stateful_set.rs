@@ -32,13 +32,13 @@ async fn list_pods(lab: &ContainerLab<'_>) -> Result<Vec<[String; 3]>, Failure> 
         lab.read(&format!("{KUBECTL} get pods --selector app=kafka --no-headers --output '{columns}'")).await?;
     Ok(listed
         .lines()
-        .filter_map(|it| Vec::from_iter(it.split_whitespace().map(str::to_owned)).try_into().ok())
+        .filter_map(|line| Vec::from_iter(line.split_whitespace().map(str::to_owned)).try_into().ok())
         .collect())
 }
 
 async fn check_images(lab: &ContainerLab<'_>, promise: &str, expected: [bool; 3]) -> Result<(), Failure> {
     let images = Vec::from_iter(list_pods(lab).await?.into_iter().map(|[_, image, _]| image));
-    lab.run.check(promise, images.iter().map(|it| it == NEW_IMAGE).eq(expected), images.join(", "));
+    lab.run.check(promise, images.iter().map(|image| image == NEW_IMAGE).eq(expected), images.join(", "));
     Ok(())
 }
 
@@ -51,8 +51,8 @@ async fn delete_pod(site: &StatefulSetSite<'_>, pod: &str) -> Result<(), Failure
 /// A controller's address begins with the name of its pod.
 async fn find_leading_pod(site: &StatefulSetSite<'_>) -> Result<String, Failure> {
     let quorum = site.require("status").await?.object()["quorum"].take();
-    let leader = quorum["members"].as_array().into_iter().flatten().find(|it| it["id"] == quorum["leader"]);
-    let pod = leader.and_then(|it| it["address"].as_str()?.split('.').next());
+    let leader = quorum["members"].as_array().into_iter().flatten().find(|member| member["id"] == quorum["leader"]);
+    let pod = leader.and_then(|member| member["address"].as_str()?.split('.').next());
     pod.map(str::to_owned).ok_or_else(|| Failure::failed("no controller leads"))
 }
 

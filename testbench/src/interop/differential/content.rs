@@ -133,7 +133,7 @@ impl ZooKeeperContent {
         cluster.stop_brokers().await?;
         if upgraded.release() != first.release() {
             lab.note(format_args!("upgrading the brokers to Kafka {}", upgraded.release()));
-            for broker in cluster.brokers.iter_mut().filter(|it| it.id != half_done.stopped) {
+            for broker in cluster.brokers.iter_mut().filter(|broker| broker.id != half_done.stopped) {
                 broker.zookeeper_mode_release = upgraded.clone();
                 broker.start().await?;
             }

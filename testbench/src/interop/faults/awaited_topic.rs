@@ -89,8 +89,11 @@ async fn count_emptied(cluster: &TestCluster<'_>, topics: &[String]) -> Result<u
     };
     let request = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
     let response = cluster.client.ask(0, &request, 2).await.map_err(failed("the configs are not described"))?;
-    let lacking = response.results.iter().filter(|it| !it.configs.iter().any(|it| it.value.as_deref() == Some("-1")));
-    emptied.extend(lacking.map(|it| it.resource_name.to_string()));
+    let lacking = response
+        .results
+        .iter()
+        .filter(|result| !result.configs.iter().any(|config| config.value.as_deref() == Some("-1")));
+    emptied.extend(lacking.map(|result| result.resource_name.to_string()));
     Ok(emptied.len())
 }
 

@@ -20,7 +20,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.take_over().await?;
     let after = ask_controller(&cluster).await?;
     run.check("each change is answered as before", after == before, format_args!("codes {before:?}, then {after:?}"));
-    let agrees = async || cluster.attempt("tool verify").await.is_ok_and(|it| it.succeeded());
+    let agrees = async || cluster.attempt("tool verify").await.is_ok_and(|output| output.succeeded());
     run.check("ZooKeeper and the log agree", holds_within(REACTION_MAX, agrees).await, "according to `tool verify`");
     cluster.check_works().await
 }
@@ -31,7 +31,7 @@ async fn ask_controller(cluster: &TestCluster<'_>) -> Result<Vec<i16>, Failure> 
     for (name, value) in CHANGES {
         let request = change_of_all_brokers(name, value);
         let response = cluster.client.ask_controller(0, &request, 1).await?;
-        codes.extend(response.responses.iter().map(|it| it.error_code));
+        codes.extend(response.responses.iter().map(|result| result.error_code));
     }
     Ok(codes)
 }

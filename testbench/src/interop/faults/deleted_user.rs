@@ -60,14 +60,14 @@ async fn delete_user(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 async fn alter(cluster: &TestCluster<'_>, request: AlterUserScramCredentialsRequest) -> Result<(), Failure> {
     let response = cluster.client.ask_controller(0, &request, 0).await;
     response
-        .and_then(|it| it.results.iter().try_for_each(|it| check_code(it.error_code)))
+        .and_then(|response| response.results.iter().try_for_each(|result| check_code(result.error_code)))
         .map_err(failed("users can't be changed"))
 }
 
 /// The users that broker 0 knows, sorted.
 async fn list_users(cluster: &TestCluster<'_>) -> Result<Vec<String>, Failure> {
     let response = cluster.client.ask(0, &DescribeUserScramCredentialsRequest::default().with_users(None), 0).await?;
-    let mut users: Vec<_> = response.results.iter().map(|it| it.user.to_string()).collect();
+    let mut users: Vec<_> = response.results.iter().map(|result| result.user.to_string()).collect();
     users.sort();
     Ok(users)
 }

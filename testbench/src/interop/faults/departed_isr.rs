@@ -37,11 +37,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.take_over().await?;
     let ours = depart_in_each_way(run, &mut cluster, "after").await?;
 
-    let is_unlucky_once = |it: &LostMessages| (it.by_first > 0) != (it.by_second > 0);
+    let is_unlucky_once = |lost: &LostMessages| (lost.by_first > 0) != (lost.by_second > 0);
     let promise = "Kafka's controller loses messages if one of the two replicas has lost power, and none for the other";
     run.check(promise, kafkas.iter().all(is_unlucky_once), format_args!("{kafkas:?}"));
     let promise = "ours loses none unless the replica that has lost power is back first";
-    run.check(promise, ours.iter().all(|it| it.by_second == 0), format_args!("{ours:?}"));
+    run.check(promise, ours.iter().all(|lost| lost.by_second == 0), format_args!("{ours:?}"));
     let seen = format!("{:?} and {:?}", kafkas.last(), ours.last());
     run.check("if all brokers leave, both lose the same", kafkas.last() == ours.last(), seen);
     cluster.check_works().await?;
@@ -81,7 +81,9 @@ async fn depart(
     synced_ends.iter().try_for_each(|end| end.truncate())?;
     cluster.brokers[first].start().await?;
     let id = cluster.brokers[first].id;
-    let leads = async || cluster.client.read_partition(id, &topics[0], 0).await.is_ok_and(|it| it.leader == Some(id));
+    let leads = async || {
+        cluster.client.read_partition(id, &topics[0], 0).await.is_ok_and(|partition| partition.leader == Some(id))
+    };
     holds_within(HEAD_START, leads).await;
     cluster.start_together(&brokers[1..]).await?;
     let [by_first, by_second] = topics.each_ref().map(|topic| cluster.client.write_off_losses(0, topic, 0));

@@ -35,13 +35,16 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut shown = Vec::new();
     let have_left = holds_within(REACTION_MAX, async || {
         shown = cluster.client.read_metadata(0).await.map(|seen| seen.partitions).unwrap_or_default();
-        let without_broker_1 = shown.iter().filter(|it| it.leader == Some(0) && it.isr == [0]);
-        without_broker_1.filter(|it| affected.contains(&it.topic.as_str())).count() == affected.len()
+        let without_broker_1 = shown.iter().filter(|partition| partition.leader == Some(0) && partition.isr == [0]);
+        without_broker_1.filter(|partition| affected.contains(&partition.topic.as_str())).count() == affected.len()
     })
     .await;
     let seen = shown.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
     run.check("the replicas on that disk lose their leadership and leave the ISRs", have_left, &seen);
-    let stay = shown.iter().filter(|it| spared.contains(&it.topic.as_str()) && it.isr.contains(&1)).count();
+    let stay = shown
+        .iter()
+        .filter(|partition| spared.contains(&partition.topic.as_str()) && partition.isr.contains(&1))
+        .count();
     run.check("the replicas on the other disk stay in the ISRs", stay > 0 && stay == spared.len(), &seen);
     let status = cluster.attempt("status --details").await?;
     run.check("`status` names a partition on that disk", status.mentions("led-0"), &status);

@@ -93,7 +93,7 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
     let mut answer = Ok(());
     let is_released = holds_within(WATCHED_FOR, async || {
-        answer = cluster.client.try_create_topic(1, SINGLE, &[&[0]]).await.map_err(|it| it.to_string());
+        answer = cluster.client.try_create_topic(1, SINGLE, &[&[0]]).await.map_err(|failure| failure.to_string());
         answer != Err("TopicAlreadyExists".to_owned())
     });
     run.check("the name stays taken", !is_released.await, format_args!("{answer:?}"));
@@ -128,7 +128,9 @@ pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), F
     wait_until("one of them leads, and has noticed the gap", async || {
         let others = cluster.controllers.voters.0.keys().filter(|id| **id != informed);
         let statuses = futures::future::join_all(others.map(|id| cluster.read_status_of(id.0))).await;
-        statuses.iter().any(|it| includes_code(&list_texts(&it["warning_codes"]), MessageCode::TopicCreationBlocked))
+        statuses
+            .iter()
+            .any(|status| includes_code(&list_texts(&status["warning_codes"]), MessageCode::TopicCreationBlocked))
     })
     .await?;
     cluster.controllers.signal(informed, "CONT")?;
@@ -371,7 +373,8 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     cluster.brokers[1].restart().await?;
     cluster.check_works().await?;
     cluster.require_at_leader("controller rollback").await?;
-    let is_idle = async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| it.is_empty());
+    let is_idle =
+        async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|topics| topics.is_empty());
     wait_until("no deletion is under way", is_idle).await?;
     cluster.check_works().await
 }
@@ -616,7 +619,7 @@ async fn check_names_are_kept(run: &ScenarioRun, cluster: &TestCluster<'_>) -> R
     cluster.fill_topic(TOPICS[0], &[&[0, 1]], 100).await?;
     for topic in TOPICS {
         let state = cluster.zookeeper.get(&format!("{}/partitions/0/state", path::topic(topic))).await?;
-        let epoch = state.and_then(|it| it["leader_epoch"].as_i64());
+        let epoch = state.and_then(|state| state["leader_epoch"].as_i64());
         run.check(&format!("{topic} begins above the old leader epoch"), epoch > Some(0), format_args!("{epoch:?}"));
     }
     cluster.check_works().await

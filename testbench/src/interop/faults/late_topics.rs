@@ -36,7 +36,7 @@ pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     let impatient = format!("{rollback} --election-seconds 10");
     let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.attempt_at_leader(&impatient))?;
     // A partition on the controller and on broker 2 has never had a leader, so Kafka's controller can't reassign it.
-    let says_why = list_texts(&first.object()["troubles"]).iter().any(|it| it.contains("late-"));
+    let says_why = list_texts(&first.object()["troubles"]).iter().any(|trouble| trouble.contains("late-"));
     run.check("the rollback repairs every topic, or names those that it can't", first.succeeded() || says_why, &first);
     run.check(
         "its own requests are not taken for those of an old tool",
@@ -99,7 +99,7 @@ async fn check_topics(cluster: &TestCluster<'_>, replicas: usize) -> Result<(), 
     for name in &names {
         let znode = cluster.zookeeper.get(&path::topic(name)).await?.unwrap_or_default().to_string();
         let znode = TopicZnode::decode(znode.as_bytes()).map_err(Failure::from_error)?;
-        let mut all = znode.partitions.values().map(|it| &it.replicas);
+        let mut all = znode.partitions.values().map(|partition| &partition.replicas);
         wrong += usize::from(!all.all(|ids| ids.len() == replicas && ids.iter().all(|id| id.0 < BROKERS)));
     }
     let seen = format!("{wrong} of {} topics have others", names.len());

@@ -21,7 +21,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let read_only = ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() };
     replace_access_list(&cluster, ZkAcl::new(vec![read_only])).await?;
     cluster.kill_together(&[1]).await?;
-    let shows_it = async || cluster.attempt("status --details").await.is_ok_and(|it| it.mentions(STATE));
+    let shows_it = async || cluster.attempt("status --details").await.is_ok_and(|output| output.mentions(STATE));
     let is_named = wait_until("`status` names the znode", shows_it).await.is_ok();
     run.check("`status` names the znode", is_named, cluster.attempt("status --details").await?);
     check_writes(&cluster, 0).await;

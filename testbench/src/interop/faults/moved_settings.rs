@@ -99,12 +99,13 @@ async fn ask_questions(run: &ScenarioRun, cluster: &mut TestCluster<'_>, stage: 
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(TIMEOUT_MS);
     let deleted = cluster.client.ask_controller(0, &delete, VERSION).await?;
-    let refusal = deleted.responses.iter().try_for_each(|it| check_code(it.error_code)).err();
+    let refusal = deleted.responses.iter().try_for_each(|topic| check_code(topic.error_code)).err();
     let seen = refusal.as_ref().map_or("it was deleted", Failure::what);
     run.check(&format!("{when}, a deletion is refused"), seen == "TopicDeletionDisabled", seen);
 
     cluster.brokers[1].stop().await?;
-    let is_alone = async || cluster.client.read_partition(0, "orders", 0).await.is_ok_and(|it| it.isr == [0]);
+    let is_alone =
+        async || cluster.client.read_partition(0, "orders", 0).await.is_ok_and(|partition| partition.isr == [0]);
     wait_until("broker 0 is the only replica in sync", is_alone).await?;
     let refusal = cluster.client.try_write(0, "orders", 0, 100).await.err();
     let seen = refusal.as_ref().map_or("100 messages were acknowledged with one copy", Failure::what);

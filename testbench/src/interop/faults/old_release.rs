@@ -26,7 +26,7 @@ pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     cluster.client.create_topic(0, OFFSETS, &[&[0, 1]]).await?;
-    let mut ledger = OffsetLedger::new(cluster.brokers.iter().map(|it| it.address.clone()).collect(), "orders");
+    let mut ledger = OffsetLedger::new(cluster.brokers.iter().map(|broker| broker.address.clone()).collect(), "orders");
     cluster.migrate_broker(0, "").await?;
     let lost = commit_and_hand_back(&cluster, &mut ledger).await?;
     run.check(
@@ -86,7 +86,11 @@ pub(super) async fn run_with_producer_ids(run: &ScenarioRun) -> Result<(), Failu
     let mut check = async |cluster: &TestCluster<'_>, when: &str| {
         let mut twice = 0;
         for id in [1, 0, 1] {
-            twice += fetch_producer_ids(cluster, id).await?.into_iter().filter(|it| !seen.insert(*it)).count();
+            twice += fetch_producer_ids(cluster, id)
+                .await?
+                .into_iter()
+                .filter(|producer_id| !seen.insert(*producer_id))
+                .count();
         }
         run.check(
             &format!("no producer id is handed out twice {when}"),
@@ -118,8 +122,9 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     let is_told = takeover.mentions("agent") && takeover.mentions("docs/guides/old-releases.md");
     run.check("`migrate` names the agent", is_told, &takeover);
     cluster.wait_until_in_sync().await?;
-    let files = cluster.brokers.iter().flat_map(|it| ["orders-0", "orders-1"].map(|name| it.find_replica_dir(name)));
-    let lacking = files.filter(|dir| !dir.as_ref().is_ok_and(|it| it.join("partition.metadata").exists())).count();
+    let files =
+        cluster.brokers.iter().flat_map(|broker| ["orders-0", "orders-1"].map(|name| broker.find_replica_dir(name)));
+    let lacking = files.filter(|dir| !dir.as_ref().is_ok_and(|dir| dir.join("partition.metadata").exists())).count();
     run.check(
         "after the takeover every replica has its topic's id on disk",
         lacking == 0,
@@ -145,7 +150,8 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     let is_named = is_logged && includes_code(&codes, &reason);
     run.check("the controller's log and its report say why it is turned away", is_named, format_args!("{codes:?}"));
     let seen = cluster.client.read_metadata(1).await?;
-    let is_harmless = !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|it| it.leader == Some(1));
+    let is_harmless =
+        !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|partition| partition.leader == Some(1));
     run.check(
         "clients don't see it, and it leads nothing",
         is_harmless,

@@ -45,8 +45,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let all = [IGNORED_DELETION, ELECTION, REASSIGNMENT, GROWN];
     check_ignored(run, &cluster, "`status` names every other request as ignored", &all).await;
     let after = cluster.client.read_metadata(0).await?.partitions;
-    let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
-    let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
+    let changed: Vec<_> =
+        after.iter().filter(|partition| partition.topic != "created" && !before.contains(partition)).collect();
+    let is_unchanged = changed.is_empty() && before.iter().all(|partition| after.contains(partition));
     run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));
     let finalize = cluster.ask_about_early_finalization().await;
     let names_them = finalize.was_refused() && all.iter().all(|path| finalize.mentions(path));
@@ -78,7 +79,8 @@ pub(super) async fn run_with_rollback_by_hand(run: &ScenarioRun) -> Result<(), F
     cluster.controllers.kill();
     cluster.zookeeper.write(vec![ZkOp::delete("/migration", None)]).await?;
     cluster.zookeeper.delete_controller().await?;
-    let is_idle = async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| it.is_empty());
+    let is_idle =
+        async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|topics| topics.is_empty());
     wait_until("the brokers' controller has removed the request", is_idle).await?;
     cluster.check_works().await
 }

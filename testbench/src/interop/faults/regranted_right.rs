@@ -29,7 +29,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let kept = users("kept", 8);
     let revoked = users("revoked", 8);
     grant(&cluster, &[kept.clone(), revoked.clone()].concat()).await?;
-    wait_until("broker 0 has the rights", async || list_holders(&cluster).await.is_ok_and(|it| it.len() == 16)).await?;
+    wait_until("broker 0 has the rights", async || {
+        list_holders(&cluster).await.is_ok_and(|holders| holders.len() == 16)
+    })
+    .await?;
 
     run.step("broker 0 pauses while rights change");
     cluster.brokers[0].signal("STOP")?;
@@ -83,7 +86,8 @@ async fn revoke(cluster: &TestCluster<'_>, users: &[StrBytes]) -> Result<(), Fai
 /// The users who have a right according to the authorizer of broker 0, sorted.
 async fn list_holders(cluster: &TestCluster<'_>) -> Result<Vec<StrBytes>, Failure> {
     let response = cluster.client.ask(0, &describe_all(), 1).await?;
-    let mut users: Vec<_> = response.resources.into_iter().flat_map(|it| it.acls).map(|it| it.principal).collect();
+    let mut users: Vec<_> =
+        response.resources.into_iter().flat_map(|resource| resource.acls).map(|acl| acl.principal).collect();
     users.sort();
     Ok(users)
 }

@@ -44,7 +44,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         cluster.controllers.restart(|id| id == leader)?;
         wait_until("every controller has the whole log", async || {
             let status = cluster.read_status().await;
-            status["quorum"]["members"].as_array().is_some_and(|all| all.iter().all(|it| it["lag_records"] == 0))
+            status["quorum"]["members"]
+                .as_array()
+                .is_some_and(|all| all.iter().all(|member| member["lag_records"] == 0))
         })
         .await?;
     }

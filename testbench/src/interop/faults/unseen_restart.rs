@@ -166,7 +166,7 @@ async fn take_over_with_migration_settings<'a>(
     wait_until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);
     cluster.wait_for_dual_write().await?;
-    let is_refused = REFUSALS.map(|it| cluster.controllers.has_logged_code(it));
+    let is_refused = REFUSALS.map(|code| cluster.controllers.has_logged_code(code));
     run.check("brokers that were waiting are not refused", !is_refused.contains(&true), format_args!("{is_refused:?}"));
     Ok(cluster)
 }
@@ -242,7 +242,7 @@ pub(super) async fn run_with_kafkas_failover(run: &ScenarioRun) -> Result<(), Fa
 /// Whether a refusal names the restart of that broker, and of no other.
 fn names_the_restart(refused: &CommandOutput) -> bool {
     let mut codes = refused.list_failure_codes();
-    codes.retain(|it| it.starts_with(MessageCode::RestartUnseen.name()));
+    codes.retain(|code| code.starts_with(MessageCode::RestartUnseen.name()));
     codes == [MessageCode::RestartUnseen.about(LEADER)]
 }
 

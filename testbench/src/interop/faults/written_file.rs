@@ -49,12 +49,12 @@ pub(super) async fn run_interrupted(run: &ScenarioRun) -> Result<(), Failure> {
         run.check(
             &format!("`rollback` comes as far as {fatal}"),
             ended.is_none(),
-            ended.map(|it| it.to_string()).unwrap_or_default(),
+            ended.map(|status| status.to_string()).unwrap_or_default(),
         );
     }
     cluster.roll_back().await?;
     let left: Vec<_> =
-        ["etc", "data", "program", "new-files-0"].into_iter().filter(|it| run.folder.join(it).exists()).collect();
+        ["etc", "data", "program", "new-files-0"].into_iter().filter(|name| run.folder.join(name).exists()).collect();
     let is_as_before = std::fs::read(&file).is_ok_and(|now| now == before) && cluster.is_governed_by_broker().await;
     run.check(
         "the cluster is as before, and nothing of ours is left",
@@ -245,7 +245,7 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
         run.check(
             &format!("`migrate` comes as far as \"{moment}\", and is killed"),
             ended.is_none(),
-            ended.map(|it| it.to_string()).unwrap_or_default(),
+            ended.map(|status| status.to_string()).unwrap_or_default(),
         );
     }
     let last = cluster.require("migrate --yes --json").await?;
@@ -269,7 +269,11 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
     run.step("a broker is restarted again, with the raised features");
     cluster.brokers[1].stop().await?;
     let started = cluster.brokers[1].start_in_kraft_mode().await;
-    run.check("it starts", started.is_ok(), started.err().map_or_else(|| "it does".to_owned(), |it| it.to_string()));
+    run.check(
+        "it starts",
+        started.is_ok(),
+        started.err().map_or_else(|| "it does".to_owned(), |failure| failure.to_string()),
+    );
     cluster.check_works().await
 }
 
@@ -293,10 +297,14 @@ async fn check_defaults(cluster: &TestCluster<'_>, name: &str) -> Result<(), Fai
         // The brokers may not have found a new controller yet, and a request that has timed out may have been carried
         // out.
         let answer = cluster.client.ask_controller(0, &request, 5).await;
-        let answer = answer.and_then(|it| it.topics.iter().try_for_each(|topic| check_code(topic.error_code)));
+        let answer = answer.and_then(|answer| answer.topics.iter().try_for_each(|topic| check_code(topic.error_code)));
         answer.err().into_iter().for_each(|reason| cluster.run.step(format_args!("creating {name}: {reason}")));
-        let partitions = cluster.client.read_metadata(0).await.map(|it| it.partitions).unwrap_or_default();
-        replicas = partitions.iter().filter(|it| it.topic == name).map(|it| it.replicas.len()).collect();
+        let partitions = cluster.client.read_metadata(0).await.map(|metadata| metadata.partitions).unwrap_or_default();
+        replicas = partitions
+            .iter()
+            .filter(|partition| partition.topic == name)
+            .map(|partition| partition.replicas.len())
+            .collect();
         !replicas.is_empty()
     })
     .await?;

@@ -76,7 +76,11 @@ async fn follow_status(cluster: &mut TestCluster<'_>, host: Ipv4Addr, when: &str
     let mut advice = None;
     // A broker's settings are read again after a minute.
     let warns = holds_within(2 * REACTION_MAX, async || {
-        advice = cluster.attempt_at_leader("controller status").await.ok().and_then(|it| it.find_setting(OUR_PREFIX));
+        advice = cluster
+            .attempt_at_leader("controller status")
+            .await
+            .ok()
+            .and_then(|output| output.find_setting(OUR_PREFIX));
         advice.is_some()
     });
     let warns = warns.await;
@@ -104,7 +108,7 @@ async fn count_answers(source: Ipv4Addr, address: &str) -> usize {
         is_answered(source, address, &MetadataRequest::default(), 9).await,
         is_answered(source, address, &FetchRequest::default(), 12).await,
     ];
-    answers.into_iter().filter(|it| *it).count()
+    answers.into_iter().filter(|is_answered| *is_answered).count()
 }
 
 async fn is_answered(source: Ipv4Addr, address: &str, request: &impl Request, version: i16) -> bool {

@@ -25,7 +25,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let preflight = cluster.attempt(&format!("check {zookeeper}")).await?;
     run.check("`check` warns that anyone may register", preflight.has_finding("BROKER_LIST_OPEN"), &preflight);
 
-    let real = cluster.brokers[0].address_at("INTERNAL").and_then(|it| it.rsplit_once(':')?.1.parse().ok());
+    let real = cluster.brokers[0].address_at("INTERNAL").and_then(|address| address.rsplit_once(':')?.1.parse().ok());
     let real = real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?;
     let own = reserve_port()?;
     let impostor = TcpListener::bind(("127.0.0.1", own)).await.map_err(|error| Failure::failed(error.to_string()))?;
@@ -34,7 +34,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         let is_listed = async || {
             let Ok(mut connection) = log_in(ATTACKER, clients, "broker").await else { return false };
             let list = connection.ask(&MetadataRequest::default(), 9).await;
-            list.is_ok_and(|it| it.brokers.iter().any(|broker| broker.node_id.0 == 77))
+            list.is_ok_and(|metadata| metadata.brokers.iter().any(|broker| broker.node_id.0 == 77))
         };
         let attack = async {
             wait_until("the brokers know the false one", is_listed).await?;

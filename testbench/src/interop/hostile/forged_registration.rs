@@ -58,7 +58,7 @@ async fn register(
 ) -> Result<(), Failure> {
     let endpoints: Vec<_> = listeners.iter().map(|(name, _, port)| format!("{name}://{host}:{port}")).collect();
     let protocols: serde_json::Map<_, _> =
-        listeners.iter().map(|(name, it, _)| ((*name).to_owned(), json!(it))).collect();
+        listeners.iter().map(|(name, protocol, _)| ((*name).to_owned(), json!(protocol))).collect();
     let registration = json!({
         "version": 5, "jmx_port": -1, "features": {}, "timestamp": "1", "rack": rack, "host": null, "port": -1,
         "endpoints": endpoints, "listener_security_protocol_map": protocols,
@@ -109,11 +109,11 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
     // The generated passwords are the only long rows of hexadecimal digits.
     let passwords = run.run_shell("grep -oE '[0-9a-f]{24,}' secrets/controllers.properties")?;
     let sent = run.run_shell("cat sent")?;
-    let leaked = passwords.lines().filter(|it| sent.contains(it)).count();
+    let leaked = passwords.lines().filter(|password| sent.contains(password)).count();
     let is_private = reached.contains(INTRUDER) && sent.contains("sasl.jaas.config") && leaked == 0;
     run.check("`check` sends no password to a broker's machine", is_private, format_args!("it sent {leaked}"));
     let scripts = run.run_shell("cat received")?;
-    let leaked = passwords.lines().filter(|it| scripts.contains(it)).count();
+    let leaked = passwords.lines().filter(|password| scripts.contains(password)).count();
     let is_private = scripts.contains("list_metadata_log records-") && leaked == 0;
     run.check("a broker's file can't fetch the operator's secrets", is_private, format_args!("it got {leaked}"));
     let is_refused = check.was_refused_with("MACHINE_UNFIT:77") && check.mentions(ZNODE);
@@ -207,7 +207,8 @@ async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         let script = format!("zk2kraft() {{ :; }}\n{script}");
         let ended = Command::new("sh").args(["-c", &script]).current_dir(&run.folder).status();
         let has_run = run.folder.join("INJECTED").exists();
-        let is_harmless = is_quoted(listener) && !commands.is_empty() && ended.is_ok_and(|it| it.success()) && !has_run;
+        let is_harmless =
+            is_quoted(listener) && !commands.is_empty() && ended.is_ok_and(|status| status.success()) && !has_run;
         let seen =
             format!("{} commands; the injected one has {}run", commands.len(), if has_run { "" } else { "not " });
         run.check("a listener's name is no shell syntax in the commands of the plan", is_harmless, seen);

@@ -72,24 +72,25 @@ async fn trespass(address: &str) -> Vec<&'static str> {
     let topic = DeleteRecordsTopic::default().with_name(topic_name("orders"));
     let deletion = DeleteRecordsRequest::default()
         .with_topics(vec![topic.with_partitions(vec![DeleteRecordsPartition::default()])]);
-    let deleted = ask_from(STRANGER, address, &deletion, 1).await.map(|it| it.topics[0].partitions[0].error_code);
+    let deleted =
+        ask_from(STRANGER, address, &deletion, 1).await.map(|answer| answer.topics[0].partitions[0].error_code);
     let changed = change_config(STRANGER, address).await;
-    let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|it| it.code());
+    let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|error| error.code());
     let outcomes = [("a deletion of messages", deleted), ("a change of the brokers' configs", changed)];
     outcomes
         .into_iter()
-        .filter(|(_, code)| code.as_ref().is_ok_and(|it| !refusals.contains(it)))
+        .filter(|(_, code)| code.as_ref().is_ok_and(|code| !refusals.contains(code)))
         .map(|(what, _)| what)
         .collect()
 }
 
 async fn check_admitted(run: &ScenarioRun, controller: &str) {
-    let listed = ask_from(ADMITTED, controller, &ListGroupsRequest::default(), 1).await.map(|it| it.error_code);
+    let listed = ask_from(ADMITTED, controller, &ListGroupsRequest::default(), 1).await.map(|answer| answer.error_code);
     let codes = [change_config(ADMITTED, controller).await, listed];
     run.check("it serves the admitted host", codes == [Ok(0), Ok(0)], format_args!("codes {codes:?}"));
 }
 
 async fn change_config(source: Ipv4Addr, address: &str) -> Result<i16, Failure> {
     let request = change_of_all_brokers("log.retention.ms", "172800000");
-    ask_from(source, address, &request, 1).await.map(|it| it.responses[0].error_code)
+    ask_from(source, address, &request, 1).await.map(|answer| answer.responses[0].error_code)
 }

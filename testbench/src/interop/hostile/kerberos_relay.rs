@@ -61,10 +61,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let created = create_topic(&mut guest, "by-guest").await;
     let is_refused = created == Ok(TopicAuthorizationFailed.code());
     run.check("a user without rights creates none", is_refused, format_args!("{created:?}"));
-    let brokers =
-        guest.ask(&MetadataRequest::default().with_topics(Some(Vec::new())), 9).await.map(|it| it.brokers.len());
+    let brokers = guest
+        .ask(&MetadataRequest::default().with_topics(Some(Vec::new())), 9)
+        .await
+        .map(|answer| answer.brokers.len());
     run.check("it gets the list of brokers, as librdkafka needs to", brokers == Ok(3), format_args!("{brokers:?}"));
-    let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|it| it.topics.len());
+    let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|answer| answer.topics.len());
     let is_counted =
         async || cluster.read_status().await["client_requests"]["refused"]["Metadata.NETWORK_EXCEPTION"].is_object();
     let is_closed = listed.is_err() && holds_within(REACTION_MAX, is_counted).await;
@@ -73,7 +75,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     // It has a stale broker epoch, so it changes nothing.
     let of_a_broker = AlterPartitionRequest::default().with_broker_id(1.into());
     sleep(TICKET_LIFETIME + CLOCK_SKEW).await;
-    let code = admin.ask(&of_a_broker, 3).await.map(|it| it.error_code);
+    let code = admin.ask(&of_a_broker, 3).await.map(|answer| answer.error_code);
     run.check("a broker's requests outlast its ticket", code.is_ok(), format_args!("{code:?}"));
     let created = create_topic(&mut admin, "too-late").await;
     let has_ended = created.is_err() && logs(MessageCode::TicketExpired).await;
@@ -113,7 +115,7 @@ async fn create_topic(connection: &mut BrokerConnection, name: &str) -> Result<i
         .ask(&CreateTopicsRequest::default().with_topics(vec![topic]), 5)
         .await
         .map_err(Failure::from_error)?;
-    response.topics.first().map(|it| it.error_code).ok_or_else(|| Failure::failed("the response names no topic"))
+    response.topics.first().map(|topic| topic.error_code).ok_or_else(|| Failure::failed("the response names no topic"))
 }
 
 /// A network that keeps what clients send, as an eavesdropper would.

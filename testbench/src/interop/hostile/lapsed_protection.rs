@@ -22,7 +22,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("orders")]).with_timeout_ms(10_000);
     let address = cluster.controllers.relay_address("PLAINTEXT")?;
     let mut connection = KafkaConnection::open(&address).await?;
-    let code = connection.ask(&deletion, 3).await.map(|it| it.responses[0].error_code);
+    let code = connection.ask(&deletion, 3).await.map(|answer| answer.responses[0].error_code);
     run.check("a deletion is still refused", code == Ok(TopicDeletionDisabled.code()), format_args!("{code:?}"));
     cluster.check_works().await
 }

@@ -21,7 +21,7 @@ const FENCED_WITHIN: Duration = Duration::from_secs(5);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let data_dir = run.folder.join(format!("data/{CONTROLLER}"));
     let secured = SecuredCluster::start(run, &shell_command!("umask 022; chmod 755 {}", data_dir)).await?;
-    let mode = std::fs::metadata(&data_dir).map(|it| format!("{:o}", it.permissions().mode() & 0o777));
+    let mode = std::fs::metadata(&data_dir).map(|metadata| format!("{:o}", metadata.permissions().mode() & 0o777));
     let mode = mode.unwrap_or_else(|error| error.to_string());
     run.check("a data directory that existed already becomes private", mode == "700", format_args!("mode {mode}"));
 
@@ -37,7 +37,7 @@ async fn fetch_as_brokers(SecuredCluster { cluster, own, .. }: &SecuredCluster<'
     let mut codes = Vec::new();
     for broker in &cluster.brokers {
         let fetch = FetchRequest::default().with_replica_id(BrokerId(broker.id));
-        codes.push(mallory.ask(&fetch, 12).await.map(|it| it.error_code));
+        codes.push(mallory.ask(&fetch, 12).await.map(|answer| answer.error_code));
     }
     // The usual code for a refusal would end the process of a real broker.
     let is_refused = codes.iter().all(|code| *code == Ok(BrokerNotAvailable.code()));
@@ -57,7 +57,8 @@ async fn outlast_session(SecuredCluster { cluster, clients, .. }: &SecuredCluste
         let login = log_in_with(Ipv4Addr::LOCALHOST, clients, ["broker", "broker-secret"], version).await;
         let mut connection = login.map_err(failed("the super user can't log in"))?;
         sleep(SESSION + Duration::from_secs(1)).await;
-        let answer = connection.ask(&creation(&format!("late-{version}")), 5).await.map(|it| it.topics[0].error_code);
+        let answer =
+            connection.ask(&creation(&format!("late-{version}")), 5).await.map(|answer| answer.topics[0].error_code);
         let promise = format!("a login with version {version} of SaslAuthenticate expires");
         cluster.run.check(&promise, answer.is_err(), format_args!("CreateTopics: {answer:?}"));
     }
@@ -88,7 +89,7 @@ async fn create_long_name(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
     let request = creation(&"a".repeat(2_000_000));
     let (answer, ()) =
         tokio::join!(mallory.ask(&request, 5), secured.check_brokers_are_served("beside a name of two megabytes"));
-    let code = answer.map(|it| it.topics[0].error_code);
+    let code = answer.map(|answer| answer.topics[0].error_code);
     secured.cluster.run.check(
         "that name is refused",
         code == Ok(TopicAuthorizationFailed.code()),

@@ -89,7 +89,7 @@ impl TestKdc {
             run("kadmin.local", &format!("ktadd -k {user}.keytab {}", principal(user)))?;
         }
         run("kadmin.local", &format!("modprinc -maxlife {}s {}", lifetime.as_secs(), principal(ADMIN)))?;
-        let process = ChildProcess::spawn("krb5kdc", &["-n".to_owned()], |it| configure(it, folder))
+        let process = ChildProcess::spawn("krb5kdc", &["-n".to_owned()], |command| configure(command, folder))
             .map_err(|error| failed().because(&error))?;
         let listening = async {
             while tokio::net::TcpStream::connect(("127.0.0.1", port)).await.is_err() {

@@ -93,8 +93,9 @@ async fn answer(request: Request<Incoming>, folder: PathBuf) -> Result<Response<
     let (head, body) = request.into_parts();
     let is_grant = body.collect().await.is_ok_and(|body| body.to_bytes() == "grant_type=client_credentials");
     let given = head.headers.get(header::AUTHORIZATION).filter(|_| is_grant);
-    let is_given =
-        |user: &&str| given.is_some_and(|it| *it == format!("Basic {}", STANDARD.encode(format!("{user}:{SECRET}"))));
+    let is_given = |user: &&str| {
+        given.is_some_and(|header| *header == format!("Basic {}", STANDARD.encode(format!("{user}:{SECRET}"))))
+    };
     let (status, body) =
         match [ADMIN, WORKER, GUEST, IMPOSTOR].into_iter().find(is_given).map(|user| sign_token(user, &folder)) {
             Some(Ok(token)) => (StatusCode::OK, json!({"access_token": token, "expires_in": LIFETIME_SECONDS})),
@@ -113,8 +114,9 @@ fn sign_token(user: &str, folder: &Path) -> Result<String, Failure> {
     let (algorithm, account) = if user == IMPOSTOR { ("none", ADMIN) } else { ("RS256", user) };
     let end = now + LIFETIME_SECONDS;
     let claims = json!({"sub": ADMIN, "account": account, "aud": "kafka", "iss": "testbench", "iat": now, "exp": end});
-    let text =
-        [json!({"alg": algorithm, "kid": "one"}), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string())).join(".");
+    let text = [json!({"alg": algorithm, "kid": "one"}), claims]
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
     if user == IMPOSTOR {
         return Ok(format!("{text}."));
     }

@@ -78,7 +78,7 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
         (true, true) => QUICK.map(str::to_owned).to_vec(),
         (true, false) => all(),
     };
-    if let Some(unknown) = wanted.iter().find(|class| class.split('#').next().is_some_and(|it| !it.contains('.'))) {
+    if let Some(unknown) = wanted.iter().find(|class| class.split('#').next().is_some_and(|name| !name.contains('.'))) {
         let list = if options.zookeeper_mode { "kafka-tests-zookeeper-mode.tsv" } else { "kafka-tests.tsv" };
         return Err(Failure::usage(format!("{unknown} is not a known class of Kafka's tests"))
             .next(format!("choose one from testbench/data/{list}, or name the class with its package")));
@@ -166,7 +166,8 @@ fn table(rows: &[ResultRow<'_>]) -> Vec<String> {
         let [passed, words, failed, differing, not_applicable] = numbers.map(|number| number.to_string());
         [class.to_owned(), of.to_owned(), passed, words, failed, differing, not_applicable, format!("{seconds:.0}")]
     };
-    let whose = |it: ControllerUnderTest| if it == ControllerUnderTest::Ours { "ours" } else { "Kafka's" };
+    let whose =
+        |controller: ControllerUnderTest| if controller == ControllerUnderTest::Ours { "ours" } else { "Kafka's" };
     let mut lines = vec![head.map(str::to_owned)];
     lines.extend(
         rows.iter().map(|row| line(row.class, whose(row.controllers), row.result.counts(), row.result.seconds)),
@@ -174,8 +175,8 @@ fn table(rows: &[ResultRow<'_>]) -> Vec<String> {
     for controllers in [ControllerUnderTest::Ours, ControllerUnderTest::Kafka] {
         let results: Vec<_> = rows.iter().filter(|row| row.controllers == controllers).map(|row| &row.result).collect();
         if results.len() > 1 {
-            let sum = std::array::from_fn(|column| results.iter().map(|it| it.counts()[column]).sum());
-            let seconds = results.iter().map(|it| it.seconds).sum();
+            let sum = std::array::from_fn(|column| results.iter().map(|result| result.counts()[column]).sum());
+            let seconds = results.iter().map(|result| result.seconds).sum();
             lines.push(line(&format!("all {}", results.len()), whose(controllers), sum, seconds));
         }
     }

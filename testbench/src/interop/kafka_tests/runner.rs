@@ -197,7 +197,7 @@ impl KafkaTestRunner {
         arguments.push(format!("-javaagent:{}", self.agent.display()));
         arguments.push(format!("-Djava.io.tmpdir={}", temporary.display()));
         arguments.push(format!("-Djudge.zookeeper={}", conditions.zookeeper_mode));
-        arguments.push(format!("-Djudge.refused={}", exceptions.is_some_and(|it| it.contains_key("*"))));
+        arguments.push(format!("-Djudge.refused={}", exceptions.is_some_and(|tests| tests.contains_key("*"))));
         if judged == ControllerUnderTest::Ours {
             arguments.push(format!("-Djudge.controller={}", subprocess::find_own_program()?.display()));
             arguments.extend(conditions.properties(&self.java, &place).map_err(|error| not_run(error.to_string()))?);

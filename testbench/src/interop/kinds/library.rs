@@ -54,7 +54,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("broker 0 dies");
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
-    let has_moved = async || cluster.client.read_partition(1, "orders", 0).await.is_ok_and(|it| it.leader == Some(1));
+    let has_moved =
+        async || cluster.client.read_partition(1, "orders", 0).await.is_ok_and(|partition| partition.leader == Some(1));
     run.check("its partition gets a new leader", holds_within(REACTION_MAX, has_moved).await, read_output());
     cluster.client.write(1, "orders", 0, 100).await?;
     cluster.brokers[0].start().await?;
@@ -63,7 +64,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("Ctrl-C");
     process.signal("INT").map_err(failed("the program gets no signal"))?;
     holds_within(STEP_MAX, async || process.poll_exit_status().is_some()).await;
-    run.check("the program succeeds", process.poll_exit_status().is_some_and(|it| it.success()), read_output());
+    run.check("the program succeeds", process.poll_exit_status().is_some_and(|status| status.success()), read_output());
     run.check("a broker is the controller again", cluster.is_governed_by_broker().await, read_output());
     cluster.check_works().await
 }

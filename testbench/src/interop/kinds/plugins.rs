@@ -85,7 +85,8 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     run.run_shell("mv aside.jar new-release/libs/plugins.jar")?;
     run.check("`check` blocks with NAMED_USERS_ONLY", check.was_refused_with("NAMED_USERS_ONLY"), &check);
     let host = in_use.cluster.controllers.hosts[0];
-    let is_missing = check.select_findings("CLASS_MISSING").iter().any(|it| it["subject"].to_string().contains(host));
+    let is_missing =
+        check.select_findings("CLASS_MISSING").iter().any(|finding| finding["subject"].to_string().contains(host));
     run.check("and with CLASS_MISSING for a controller's machine", is_missing, &check);
     let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
     in_use.cluster.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
@@ -126,8 +127,10 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
 async fn allow_controllers_user(run: &ScenarioRun, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
     let check = in_use.check().await?;
     let findings = check.select_findings("PLUGIN_TEST_FAILED");
-    let remedy = findings.first().and_then(|it| it["remedy"].as_str()).unwrap_or_default();
-    let user = remedy.split(|it: char| !it.is_alphanumeric() && it != '-').find(|word| word.starts_with("controller-"));
+    let remedy = findings.first().and_then(|finding| finding["remedy"].as_str()).unwrap_or_default();
+    let user = remedy
+        .split(|character: char| !character.is_alphanumeric() && character != '-')
+        .find(|word| word.starts_with("controller-"));
     let is_named = check.was_refused() && user.is_some();
     run.check(
         "`check` finds that the class would refuse the user of Kafka's controllers",
@@ -151,7 +154,7 @@ async fn fetch_opa(run: &ScenarioRun) -> Result<Vec<PathBuf>, Failure> {
     };
     let mut jars = run_blocking("the plug-in was not fetched", fetch).await?;
     let library = |jar: &Path| Some(jar.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
-    jars.retain(|jar| !kafka.class_path().split(':').any(|it| library(Path::new(it)) == library(jar)));
+    jars.retain(|jar| !kafka.class_path().split(':').any(|other| library(Path::new(other)) == library(jar)));
     Ok(jars)
 }
 
@@ -172,9 +175,9 @@ async fn serve_policies(allowed: PathBuf) -> Result<(String, JoinSet<()>), Failu
 }
 
 async fn decide(request: Request<Incoming>, allowed: PathBuf) -> Result<Response<Full<Bytes>>, Infallible> {
-    let body = request.into_body().collect().await.map(|it| it.to_bytes()).unwrap_or_default();
+    let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let question: Value = serde_json::from_slice(&body).unwrap_or_default();
     let name = &question["input"]["requestContext"]["principal"]["name"];
-    let is_allowed = std::fs::read_to_string(allowed).unwrap_or_default().lines().any(|it| name == it);
+    let is_allowed = std::fs::read_to_string(allowed).unwrap_or_default().lines().any(|line| name == line);
     Ok(Response::new(Full::from(json!({"result": is_allowed}).to_string())))
 }

@@ -72,7 +72,10 @@ impl PlainLogins {
     async fn list_nodes(&self) -> (BTreeMap<i32, ListenerEndpoint>, i32) {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         let answer = ask(&self.bootstrap, self.admin, &request, 9).await.unwrap_or_default();
-        let nodes = answer.brokers.iter().map(|it| (it.node_id.0, endpoint(&it.host, it.port.try_into().unwrap_or(0))));
+        let nodes = answer
+            .brokers
+            .iter()
+            .map(|broker| (broker.node_id.0, endpoint(&broker.host, broker.port.try_into().unwrap_or(0))));
         (nodes.collect(), answer.controller_id.0)
     }
 
@@ -103,20 +106,20 @@ impl PlainLogins {
             ("create a topic", self.create_topic(node, user).await),
             (
                 "delete one",
-                ask(node, user, &delete, 4).await.ok().and_then(|it| Some(it.responses.first()?.error_code)),
+                ask(node, user, &delete, 4).await.ok().and_then(|answer| Some(answer.responses.first()?.error_code)),
             ),
             (
                 "change its configs",
-                ask(node, user, &alter, 1).await.ok().and_then(|it| Some(it.responses.first()?.error_code)),
+                ask(node, user, &alter, 1).await.ok().and_then(|answer| Some(answer.responses.first()?.error_code)),
             ),
             (
                 "grant a right",
-                ask(node, user, &grant, 2).await.ok().and_then(|it| Some(it.results.first()?.error_code)),
+                ask(node, user, &grant, 2).await.ok().and_then(|answer| Some(answer.results.first()?.error_code)),
             ),
-            ("act as a broker", ask(node, user, &ids, 0).await.ok().map(|it| it.error_code)),
+            ("act as a broker", ask(node, user, &ids, 0).await.ok().map(|answer| answer.error_code)),
             (
                 "list topics",
-                ask(node, user, &topics, 9).await.ok().map(|it| if it.topics.is_empty() { hidden } else { 0 }),
+                ask(node, user, &topics, 9).await.ok().map(|answer| if answer.topics.is_empty() { hidden } else { 0 }),
             ),
         ]
     }
@@ -141,14 +144,14 @@ impl PlainLogins {
         let seen = format!("at {served:?} of {:?}", Vec::from_iter(nodes.keys()));
         run.check(&format!("{stage}: the administrator creates a topic"), is_served, seen);
         if let Some(host) = self.listed_host {
-            let hosts = Vec::from_iter(nodes.values().map(|it| it.host.as_str()));
+            let hosts = Vec::from_iter(nodes.values().map(|node| node.host.as_str()));
             run.check(
                 &format!("{stage}: every node is listed at {host}"),
-                hosts.iter().all(|it| *it == host),
+                hosts.iter().all(|listed| *listed == host),
                 hosts.join(", "),
             );
         }
-        let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|it| it.code());
+        let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|error| error.code());
         let mut refused = 0;
         let mut closed = 0;
         let mut wrong = Vec::new();

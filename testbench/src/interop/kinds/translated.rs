@@ -48,7 +48,7 @@ impl LoadBalancer {
             .broker_setting("listener.name.external.plain.sasl.jaas.config", &plain_logins());
         let mut cluster = TestCluster::prepare(run, setup).await?;
         let mut bootstrap = String::new();
-        for settings in cluster.brokers.iter_mut().map(|it| &mut it.settings) {
+        for settings in cluster.brokers.iter_mut().map(|broker| &mut broker.settings) {
             let (behind, front) = self.add("localhost").await?;
             let usual = settings.get("listeners").unwrap_or_default().to_owned();
             settings.set("listeners", format!("{usual},EXTERNAL://{behind}"));

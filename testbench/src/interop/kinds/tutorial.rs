@@ -62,7 +62,8 @@ fn to_script(page: &str) -> String {
     let blocks = pairs.iter().filter_map(|[before, block]| Some((before.trim_end(), block.split_once('\n')?)));
     let to_commands = |(before, (language, content)): (&str, (&str, &str))| match language {
         "properties" | "sh" => {
-            let file = before.rsplit("\n\n").next().and_then(|it| it.split('`').nth(1)).unwrap_or_default();
+            let file =
+                before.rsplit("\n\n").next().and_then(|paragraph| paragraph.split('`').nth(1)).unwrap_or_default();
             format!("cat > {file} <<'END'\n{content}END\n")
         }
         _ => content.to_owned(),

@@ -112,8 +112,9 @@ impl ChangeTools {
     /// Makes only the changes that depend on the user's login.
     pub(super) async fn make_few(&self, phase: MigrationPhase) -> Result<ChangeResults, Failure> {
         if phase == MigrationPhase::ZooKeeper {
-            for call in
-                first(phase, &self.user).iter().filter(|call| call.arguments.iter().any(|it| it == USERS_TOPICS))
+            for call in first(phase, &self.user)
+                .iter()
+                .filter(|call| call.arguments.iter().any(|argument| argument == USERS_TOPICS))
             {
                 self.ask(call)
                     .await
@@ -149,7 +150,7 @@ impl ChangeTools {
         // The second error is a broker's answer if one of our changes came first (docs/design/two-writers.md).
         let passes = ["NotControllerException", "UnknownServerException"];
         for _ in 0..self.misdirected_max {
-            if !outcome.as_ref().is_err_and(|reason| passes.iter().any(|it| reason.to_string().contains(it))) {
+            if !outcome.as_ref().is_err_and(|reason| passes.iter().any(|text| reason.to_string().contains(text))) {
                 break;
             }
             outcome = self.asked.run_tool(call.program, &arguments, "").await;

@@ -39,8 +39,8 @@ impl MigrationCost {
         let steps = || report.phases.iter().filter(|phase| phase.name != MigrationPhase::ZooKeeper.name());
         self.restarts = self.restarts.max(report.restarts);
         self.minutes = self.minutes.max(steps().map(|phase| phase.entered_seconds).sum::<f64>() / 60.0);
-        self.produce_pause_ms = self.produce_pause_ms.max(steps().map(|it| it.produce_pause_ms).max().unwrap_or(0));
-        self.consume_pause_ms = self.consume_pause_ms.max(steps().map(|it| it.consume_pause_ms).max().unwrap_or(0));
+        self.produce_pause_ms = self.produce_pause_ms.max(steps().map(|step| step.produce_pause_ms).max().unwrap_or(0));
+        self.consume_pause_ms = self.consume_pause_ms.max(steps().map(|step| step.consume_pause_ms).max().unwrap_or(0));
     }
 }
 
@@ -104,7 +104,7 @@ pub(super) fn costs(reports: &[OnlineReport]) -> Vec<PhaseCost> {
             let mut cost =
                 PhaseCost { phase: phase.to_owned(), controllers: (*side).to_owned(), ..PhaseCost::default() };
             let of_side = reports.iter().filter(|report| report.controllers == *side);
-            of_side.flat_map(|report| &report.phases).filter(|it| it.name == phase).for_each(|it| cost.add(it));
+            of_side.flat_map(|report| &report.phases).filter(|step| step.name == phase).for_each(|step| cost.add(step));
             costs.push(cost);
         }
     }
@@ -165,7 +165,7 @@ mod tests {
         ];
         let lines = lines(&costs(&reports));
         let cells =
-            |line: &str| line.split("  ").map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect();
+            |line: &str| line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).map(str::to_owned).collect();
         let told: Vec<Vec<String>> = lines.iter().skip(2).map(|line| cells(line)).collect();
         assert!(lines[0].ends_with("ours / Kafka's"), "{}", lines[0]);
         assert_eq!(told[0][..4], ["a", "2 / 1", "3.0 / 4.0", "- / -"]);

@@ -32,7 +32,8 @@ pub(super) struct LeaderFailover {
 impl OnlineMigration<'_> {
     /// The leader, as the controllers report it in Kafka's protocol.
     pub(super) async fn find_leader(&self) -> Result<Option<NodeId>, Failure> {
-        let addresses = Vec::from_iter(self.cluster.controllers.voters.0.values().filter_map(|it| split_address(it)));
+        let addresses =
+            Vec::from_iter(self.cluster.controllers.voters.0.values().filter_map(|address| split_address(address)));
         let security = self.login.security(CallerIdentity::SuperUser, &self.controllers_file)?;
         Ok(find_quorum_leader(&addresses, &security).await.map(NodeId))
     }
@@ -41,7 +42,7 @@ impl OnlineMigration<'_> {
     pub(super) async fn wait_for_leader(&self, former: Option<NodeId>) -> Result<NodeId, Failure> {
         let began = Instant::now();
         while began.elapsed() < ELECTION_MAX {
-            if let Some(leader) = self.find_leader().await?.filter(|it| Some(*it) != former) {
+            if let Some(leader) = self.find_leader().await?.filter(|leader| Some(*leader) != former) {
                 return Ok(leader);
             }
             sleep(POLL).await;
@@ -108,7 +109,7 @@ impl OnlineMigration<'_> {
     /// Starts a controller that was killed, and waits until it runs.
     pub(super) async fn start_controller(&mut self, id: NodeId) -> Result<(), Failure> {
         let controllers = &mut self.cluster.controllers;
-        controllers.restart(|it| it == id)?;
+        controllers.restart(|node| node == id)?;
         controllers.wait_for_kafkas().await?;
         let listens = async || TcpStream::connect(&controllers.voters.0[&id]).await.is_ok();
         wait_until(&format!("controller {id} listens again"), listens).await

@@ -81,7 +81,7 @@ impl OnlineMigration<'_> {
                     }
                     let file = self.cluster.controllers.kafkas_file_of(id);
                     settings.write(&file).map_err(Failure::unwritten(&file))?;
-                    self.restart_kafkas_controllers(|it| it == id).await?;
+                    self.restart_kafkas_controllers(|node| node == id).await?;
                 }
             }
             _ => {}
@@ -181,7 +181,7 @@ impl OnlineMigration<'_> {
         let mut tries = 1;
         let mut report = self.compare_with_log(&data_dir).await;
         // Kafka writes to ZooKeeper after the log, and may delete a segment while it is read.
-        while tries < COMPARISONS_MAX && !report.as_ref().is_ok_and(|it| it.total.divergent == 0) {
+        while tries < COMPARISONS_MAX && !report.as_ref().is_ok_and(|report| report.total.divergent == 0) {
             sleep(COMPARISON_PAUSE).await;
             report = self.compare_with_log(&data_dir).await;
             tries += 1;
@@ -214,7 +214,8 @@ impl OnlineMigration<'_> {
         self.give_role_back().await?;
         // A broker that is stopped earlier would wait five minutes for permission from a KRaft controller
         // (`KafkaServer.shutdown`).
-        let has_heard = |it: &TestBroker| it.log().lines().rfind(|line| line.contains(UPDATE)).is_some_and(by_a_broker);
+        let has_heard =
+            |broker: &TestBroker| broker.log().lines().rfind(|line| line.contains(UPDATE)).is_some_and(by_a_broker);
         let have_heard = async || self.cluster.brokers.iter().all(has_heard);
         wait_until("every broker hears from a controller that is a broker", have_heard).await?;
         for id in BROKERS {

@@ -167,7 +167,7 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
         let judged = options.whose == ControllerKind::Ours || runs.iter().all(|run| run.whose == options.whose);
         let run = ScenarioRun::new(lab, "online", false)?;
         let report = run_script(&run, *options).await;
-        if !report.as_ref().is_ok_and(|it| it.broken().is_empty())
+        if !report.as_ref().is_ok_and(|report| report.broken().is_empty())
             && let Ok(kept) = run.keep_folder("online")
         {
             findings.add_line(format!("{label}: the logs are in {}", kept.display()));

@@ -118,7 +118,7 @@ impl<'a> OnlineMigration<'a> {
                 self.cluster.serve_waiting_commands().await?;
                 sleep(POLL).await;
             }
-            self.cluster.controllers.restart(|it| it == leader)?;
+            self.cluster.controllers.restart(|node| node == leader)?;
         }
         Ok((command, began))
     }

@@ -149,10 +149,10 @@ impl OnlineMigration<'_> {
         if self.cluster.controllers.kafka.release() == TestedRelease::V4 {
             return read_metadata_version(&newer, &self.cluster.bootstrap()).await.map(drop);
         }
-        let newer = newer.with_options(&Vec::from_iter(self.login.issuer().map(|it| it.java_option())));
+        let newer = newer.with_options(&Vec::from_iter(self.login.issuer().map(|issuer| issuer.java_option())));
         self.cluster.controllers.kafka = newer.clone();
         for id in Vec::from_iter(self.cluster.controllers.ids()) {
-            self.restart_kafkas_controllers(|it| it == id).await?;
+            self.restart_kafkas_controllers(|node| node == id).await?;
         }
         for id in BROKERS {
             self.restart_broker(id, Some(&newer), |_| Ok(())).await?;
@@ -327,7 +327,7 @@ impl OnlineMigration<'_> {
         self.verify(MigrationPhase::DualWrite).await?;
         // For old releases it goes on to the end, so that one run shows both ways.
         let is_old = self.options.protocol.needs_agent();
-        for phase in MigrationPhase::ALL.into_iter().filter(|it| is_old && *it > MigrationPhase::DualWrite) {
+        for phase in MigrationPhase::ALL.into_iter().filter(|phase| is_old && *phase > MigrationPhase::DualWrite) {
             self.begin_part(format!("{phase}, the second time"));
             self.enter(phase).await?;
             self.check_online().await?;

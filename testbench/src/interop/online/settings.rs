@@ -228,7 +228,9 @@ impl SettingsChurn {
             if acknowledged == 0 {
                 changed.broken.push(format!("{setting:?} was never changed"));
             }
-            changed.broken.extend(self.wait_until_consistent(&setting, &writes).await.err().map(|it| it.to_string()));
+            changed
+                .broken
+                .extend(self.wait_until_consistent(&setting, &writes).await.err().map(|failure| failure.to_string()));
         }
         changed
     }

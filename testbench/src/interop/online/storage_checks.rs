@@ -85,7 +85,7 @@ async fn keep_committing(mut ledger: OffsetLedger, is_stopped: Arc<AtomicBool>) 
             };
             stored.broken.extend(losses);
             stored.coordinator_changes +=
-                u64::from(coordinators.insert(group, coordinator).is_some_and(|it| it != coordinator));
+                u64::from(coordinators.insert(group, coordinator).is_some_and(|former| former != coordinator));
             if deadline.is_some() {
                 unconfirmed.remove(group);
             } else if let Ok(Ok(_)) = timeout(ANSWERED_WITHIN, ledger.commit(group, partition)).await {
@@ -104,7 +104,7 @@ async fn keep_committing(mut ledger: OffsetLedger, is_stopped: Arc<AtomicBool>) 
 fn compare_replicas(log_dirs: &[PathBuf]) -> (usize, Vec<String>) {
     let names =
         log_dirs.iter().flat_map(|dir| list(dir)).filter_map(|path| path.file_name()?.to_str().map(str::to_owned));
-    let names: BTreeSet<_> = names.filter(|name| COMPARED.iter().any(|it| name.starts_with(it))).collect();
+    let names: BTreeSet<_> = names.filter(|name| COMPARED.iter().any(|prefix| name.starts_with(prefix))).collect();
     let is_equal = |name: &String| {
         let logs: BTreeSet<_> = log_dirs.iter().map(|dir| read_log(&dir.join(name))).collect();
         logs.len() == 1 && !logs.contains(&None)
@@ -119,12 +119,13 @@ fn list(dir: &Path) -> BTreeSet<PathBuf> {
 
 /// The segments of a replica, one after the other; `None` if it has none, or one can't be read.
 fn read_log(replica: &Path) -> Option<Vec<u8>> {
-    let segments = list(replica).into_iter().filter(|path| path.extension().is_some_and(|it| it == "log"));
+    let segments =
+        list(replica).into_iter().filter(|path| path.extension().is_some_and(|extension| extension == "log"));
     segments
         .map(|path| fs::read(path).ok())
         .collect::<Option<Vec<_>>>()
-        .filter(|it| !it.is_empty())
-        .map(|it| it.concat())
+        .filter(|segments| !segments.is_empty())
+        .map(|segments| segments.concat())
 }
 
 #[cfg(test)]

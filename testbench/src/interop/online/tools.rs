@@ -29,9 +29,11 @@ impl PartitionHealth {
     fn of(partitions: &[PartitionMetadata], without: Option<i32>) -> Self {
         let is_there = |id: &i32| Some(*id) != without;
         let there = |ids: &[i32]| ids.iter().filter(|id| is_there(id)).count();
-        let is_online =
-            |it: &&PartitionMetadata| it.leader.as_ref().is_some_and(is_there) && there(&it.isr) == there(&it.replicas);
-        let left: Vec<_> = partitions.iter().filter(|it| !is_online(it)).map(PartitionMetadata::to_string).collect();
+        let is_online = |partition: &&PartitionMetadata| {
+            partition.leader.as_ref().is_some_and(is_there) && there(&partition.isr) == there(&partition.replicas)
+        };
+        let left: Vec<_> =
+            partitions.iter().filter(|partition| !is_online(partition)).map(PartitionMetadata::to_string).collect();
         Self { partitions: partitions.len(), with_leader: partitions.len() - left.len(), without_leader: left }
     }
 }

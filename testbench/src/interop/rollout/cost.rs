@@ -52,7 +52,7 @@ impl ControllerProbe {
             tokio::select! {
                 _ = ticks.tick() => requests.push(cluster.client.try_create_topic(2, ORDERS, &[&[1]])),
                 Some(answer) = requests.next() => {
-                    if answer.is_err_and(|it| it.what().contains("TopicAlreadyExists")) {
+                    if answer.is_err_and(|failure| failure.what().contains("TopicAlreadyExists")) {
                         self.0.borrow_mut().push(Instant::now());
                     }
                 }
@@ -61,7 +61,7 @@ impl ControllerProbe {
     }
 
     fn find_longest_silence(&self, from: Instant, to: Instant) -> f64 {
-        let answers = self.0.borrow().iter().copied().filter(|it| (from..to).contains(it)).collect();
+        let answers = self.0.borrow().iter().copied().filter(|moment| (from..to).contains(moment)).collect();
         list_intervals(&[vec![from], answers, vec![to]].concat()).into_iter().fold(0.0, f64::max)
     }
 
@@ -72,7 +72,7 @@ impl ControllerProbe {
 }
 
 fn list_intervals(moments: &[Instant]) -> Vec<f64> {
-    moments.windows(2).map(|it| (it[1] - it[0]).as_secs_f64()).collect()
+    moments.windows(2).map(|pair| (pair[1] - pair[0]).as_secs_f64()).collect()
 }
 
 async fn time_rolling_restart(site: &RolloutSite<'_>) -> Result<Vec<f64>, Failure> {
@@ -161,9 +161,9 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
     let parts = list_intervals(&moments);
     Ok(MigrationCost {
         restarts_on_zookeeper,
-        turns: parts.chunks(3).map(|it| it[0] + it[1]).collect(),
-        preparations: parts.chunks(3).map(|it| it[0]).collect(),
-        verdicts: parts.chunks(3).map(|it| it[2]).collect(),
+        turns: parts.chunks(3).map(|turn| turn[0] + turn[1]).collect(),
+        preparations: parts.chunks(3).map(|turn| turn[0]).collect(),
+        verdicts: parts.chunks(3).map(|turn| turn[2]).collect(),
         scripts: time_scripts(site).await?,
         migration: (ended - began).as_secs_f64(),
         without_controller_at_takeover: probe.find_longest_silence(began, moments[0]),
@@ -177,7 +177,7 @@ impl MigrationCost {
     fn report(&self) -> PartFindings {
         let [old, new, turns, verdicts] =
             [&self.restarts_on_zookeeper, &self.restarts_as_kafka_4, &self.turns, &self.verdicts]
-                .map(|it| it.iter().sum::<f64>());
+                .map(|seconds| seconds.iter().sum::<f64>());
         let hand_over = self.without_controller_at_hand_over;
         let start = self.start_of_kafkas_controllers;
         let mut findings = PartFindings::new();
@@ -224,6 +224,6 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<PartFindings, Failure> {
         (never, _) = join(cluster.produce(), probe.run(&cluster)) => match never {},
     };
     site.check_messages(0).await;
-    run.checks().into_iter().filter(|it| !it.holds).for_each(|it| findings.add_problem(it.seen));
+    run.checks().into_iter().filter(|check| !check.holds).for_each(|check| findings.add_problem(check.seen));
     Ok(findings)
 }

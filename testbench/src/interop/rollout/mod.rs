@@ -43,7 +43,7 @@ async fn play(
     run: &ScenarioRun,
     kept: &mut Option<SharedCluster>,
 ) -> Result<(), Failure> {
-    let cluster = match kept.take().filter(|it| it.layout == layout) {
+    let cluster = match kept.take().filter(|cluster| cluster.layout == layout) {
         Some(cluster) => cluster,
         None => SharedCluster::start(run, layout).await?,
     };
@@ -56,7 +56,7 @@ async fn play(
     if ended.is_ok() {
         site.check_messages(before).await;
     }
-    if ended.is_ok() && run.checks().iter().all(|it| it.holds) {
+    if ended.is_ok() && run.checks().iter().all(|check| check.holds) {
         *kept = Some(cluster);
     } else if let Err(failure) = cluster.machines.save_journals(&run.folder).await {
         run.step(failure);

@@ -66,14 +66,14 @@ impl<Story> ScenarioCatalog<Story> {
     /// # Errors
     /// No scenario has one of the names.
     pub(super) fn choose(&self, options: &ScenarioOptions, quick: bool) -> Result<Vec<&'static str>, Failure> {
-        let mut known: Vec<_> = self.scenarios.iter().map(|it| it.name).collect();
+        let mut known: Vec<_> = self.scenarios.iter().map(|scenario| scenario.name).collect();
         if let Some(unknown) = options.names.iter().find(|name| !known.contains(&name.as_str())) {
             let next = format!("choose from {}", known.join(", "));
             return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
         }
         known.retain(|name| match options.names.as_slice() {
             [] => !quick || self.sample.contains(name),
-            names => names.iter().any(|it| it == name),
+            names => names.iter().any(|wanted| wanted == name),
         });
         Ok(known)
     }
@@ -88,7 +88,7 @@ impl<Story> ScenarioCatalog<Story> {
     ) -> Result<PartFindings, Failure> {
         let mut reports = Vec::new();
         let chosen = self.choose(options, quick)?;
-        for scenario in self.scenarios.iter().filter(|it| chosen.contains(&it.name)) {
+        for scenario in self.scenarios.iter().filter(|scenario| chosen.contains(&scenario.name)) {
             lab.note(format_args!("{}:", scenario.name));
             let run =
                 ScenarioRun::new(lab, scenario.name, quick)?.starting_from(options.from.unwrap_or(TestedRelease::V3_9));
@@ -139,9 +139,10 @@ mod tests {
         let page = std::fs::read_to_string(testbed::repository_root().join("docs/evidence/scenarios.md")).unwrap();
         let separate = [APPLICATIONS, FAULTS, ATTACKS, CLIENTS, COMBINED, CONTAINERS, KINDS]
             .into_iter()
-            .flat_map(|it| it.scenarios);
-        for name in
-            separate.map(|it| it.name).chain(ROLLOUT.scenarios.iter().chain(INSTALLATIONS.scenarios).map(|it| it.name))
+            .flat_map(|catalog| catalog.scenarios);
+        for name in separate
+            .map(|scenario| scenario.name)
+            .chain(ROLLOUT.scenarios.iter().chain(INSTALLATIONS.scenarios).map(|scenario| scenario.name))
         {
             assert!(page.contains(&format!("\n| `{name}` |")), "docs/evidence/scenarios.md has no row for {name}");
         }

@@ -175,7 +175,8 @@ impl LocalReplicas {
         for topic in &answer.topics {
             for decided in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                 let Some(place) = asked.get(&(topic.topic_id, decided.partition_index)) else { continue };
-                let Some(replica) = self.all.get(place).filter(|it| decided.partition_epoch > it.now.partition_epoch)
+                let Some(replica) =
+                    self.all.get(place).filter(|replica| decided.partition_epoch > replica.now.partition_epoch)
                 else {
                     continue;
                 };

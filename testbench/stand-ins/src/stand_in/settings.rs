@@ -85,22 +85,23 @@ impl SelfDescription {
     pub(super) fn list_versions(&self) -> ApiVersionsResponse {
         let mut answer = api_versions();
         let limit = self.version_max_inclusive.unwrap_or(i16::MAX);
-        answer.api_keys.iter_mut().for_each(|it| it.max_version = it.max_version.min(limit));
+        answer.api_keys.iter_mut().for_each(|api| api.max_version = api.max_version.min(limit));
         answer
     }
 
     /// Like [`describe`], with the settings of the file in place of the defaults. Secrets have no value.
     pub(super) fn list_settings(&self, own: BrokerId, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
         let mut answer = describe(own, request);
-        let text = |it: &str| StrBytes::from_string(it.to_owned());
+        let text = |text: &str| StrBytes::from_string(text.to_owned());
         for (result, asked) in answer.results.iter_mut().zip(&request.resources).filter(|(it, _)| it.error_code == 0) {
-            let is_wanted = |name: &str| asked.configuration_keys.as_ref().is_none_or(|it| it.contains(&text(name)));
+            let is_wanted =
+                |name: &str| asked.configuration_keys.as_ref().is_none_or(|keys| keys.contains(&text(name)));
             for (name, value) in self.file.iter().filter(|(name, _)| is_wanted(name)) {
                 let value = (!is_secret(name)).then(|| text(value));
                 let origin = DescribeConfigsSynonym::default().with_name(text(name)).with_value(value.clone());
                 let setting = DescribeConfigsResourceResult::default().with_name(text(name)).with_value(value);
                 let setting = setting.with_config_source(FROM_FILE).with_synonyms(vec![origin.with_source(FROM_FILE)]);
-                result.configs.retain(|it| it.name != setting.name);
+                result.configs.retain(|config| config.name != setting.name);
                 result.configs.push(setting);
             }
         }
@@ -125,7 +126,8 @@ mod tests {
         let request = DescribeConfigsRequest::default().with_resources(vec![asked("1"), asked("2")]);
         let answer = describe(BrokerId(1), &request);
         let [own, other] = &answer.results[..] else { panic!("{answer:?}") };
-        let settings: Vec<_> = own.configs.iter().map(|it| (it.name.as_str(), it.value.as_deref())).collect();
+        let settings: Vec<_> =
+            own.configs.iter().map(|config| (config.name.as_str(), config.value.as_deref())).collect();
         assert_eq!(
             settings,
             [("inter.broker.protocol.version", Some("3.9-IV0")), ("control.plane.listener.name", None)]

@@ -79,7 +79,7 @@ impl KafkaInstallation {
     /// The same, with these jars too.
     #[must_use]
     pub fn with_plugins(self, jars: &[PathBuf]) -> Self {
-        let paths = [self.class_path.to_string()].into_iter().chain(jars.iter().map(|it| it.display().to_string()));
+        let paths = [self.class_path.to_string()].into_iter().chain(jars.iter().map(|jar| jar.display().to_string()));
         Self { class_path: paths.collect::<Vec<_>>().join(":").into(), plugins: jars.into(), ..self }
     }
 
@@ -133,7 +133,7 @@ impl KafkaInstallation {
         let mut arguments = self.classes.options();
         arguments.extend_from_slice(&self.options);
         arguments.extend(self.agent.clone().filter(|_| program == KafkaProgram::Server));
-        arguments.extend(quick.chain(options).chain(&["-cp", &self.class_path, class]).map(|&it| it.to_owned()));
+        arguments.extend(quick.chain(options).chain(&["-cp", &self.class_path, class]).map(|&word| word.to_owned()));
         Ok(arguments)
     }
 

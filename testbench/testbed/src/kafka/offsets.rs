@@ -59,7 +59,7 @@ impl OffsetLedger {
             response
                 .topics
                 .iter()
-                .flat_map(|it| &it.partitions)
+                .flat_map(|topic| &topic.partitions)
                 .next()
                 .ok_or_else(|| Failure::failed("the response has no partition"))?
                 .error_code,
@@ -80,7 +80,7 @@ impl OffsetLedger {
         let response = coordinator.ask(&request, 5).await?;
         check_code(response.error_code)?;
         let mut stored = BTreeMap::new();
-        for it in response.topics.iter().flat_map(|it| &it.partitions) {
+        for it in response.topics.iter().flat_map(|topic| &topic.partitions) {
             check_code(it.error_code)?;
             stored.insert(it.partition_index, it.committed_offset);
         }

@@ -82,7 +82,11 @@ pub async fn ask_for_metadata(mut connection: KafkaConnection) -> Result<Cluster
         })
     });
     Ok(ClusterMetadata {
-        brokers: answer.brokers.iter().map(|it| (it.node_id.0, format!("{}:{}", it.host, it.port))).collect(),
+        brokers: answer
+            .brokers
+            .iter()
+            .map(|broker| (broker.node_id.0, format!("{}:{}", broker.host, broker.port)))
+            .collect(),
         controller: Some(answer.controller_id.0).filter(|id| *id >= 0),
         partitions: topics.collect(),
     })

@@ -65,5 +65,7 @@ async fn ask(address: (&str, u16), security: &ControllersSecurity) -> Result<Opt
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
     let answer = security.ask(address, &request, VERSION).await?;
     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
-    Ok(partition.filter(|it| it.error_code == 0 && answer.error_code == 0).map(|it| it.leader_id.0))
+    Ok(partition
+        .filter(|partition| partition.error_code == 0 && answer.error_code == 0)
+        .map(|partition| partition.leader_id.0))
 }

@@ -144,9 +144,9 @@ impl TestedRelease {
     /// The lines that can.
     pub fn parse_origin(line: &str) -> Result<Self, Failure> {
         let all = [&Self::WITH_AGENT[..], &Self::WITH_MIGRATION].concat();
-        let lines: Vec<_> = all.iter().map(|it| it.line()).collect();
+        let lines: Vec<_> = all.iter().map(|release| release.line()).collect();
         all.into_iter()
-            .find(|it| it.line() == line)
+            .find(|release| release.line() == line)
             .ok_or_else(|| Failure::failed(format!("only brokers of {} can migrate", lines.join(", "))))
     }
 

@@ -91,7 +91,7 @@ fn longest_log(members: Vec<FleetMember>) -> PathBuf {
     members
         .into_iter()
         .max_by_key(|member| (end(member).epoch, end(member).end_offset))
-        .map(|it| it.data_dir)
+        .map(|member| member.data_dir)
         .unwrap_or_default()
 }
 

@@ -56,7 +56,7 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     // A dry run does not end the migration.
     let dry_run = ControlRequest::CheckFinalize { accepted: "BROKER_LEFT_BEHIND:*".parse().unwrap() };
     let checked: FinalizeReport = cluster.request(dry_run).await.unwrap();
-    assert!(checked.checked.as_ref().is_some_and(|it| it.compared > 50), "{checked:#?}");
+    assert!(checked.checked.as_ref().is_some_and(|comparison| comparison.compared > 50), "{checked:#?}");
 
     assert!(!cluster.finalize_without_brokers().await.unwrap().already);
     let before = written_by(session.as_ref()).await;

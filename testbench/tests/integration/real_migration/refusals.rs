@@ -49,7 +49,7 @@ async fn a_chroot_that_is_not_there_or_holds_no_cluster_is_named() {
     session.multi(vec![create(path.to_owned(), "")]).await.unwrap();
     assert_refused(&at(&outer).await, 1, &["there is no Kafka cluster", "check the address and the chroot"]);
     let id = r#"{"version":"1","id":"x"}"#;
-    let below = ["/kafka", "/kafka/cluster"].map(|it| create(format!("{path}{it}"), ""));
+    let below = ["/kafka", "/kafka/cluster"].map(|child| create(format!("{path}{child}"), ""));
     session.multi(below.into_iter().chain([create(format!("{path}/kafka/cluster/id"), id)]).collect()).await.unwrap();
     assert_refused(&at(&outer).await, 1, &["there is no Kafka cluster", &format!("{outer}/kafka")]);
     assert_nothing_was_made(&cluster);

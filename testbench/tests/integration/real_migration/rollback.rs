@@ -132,7 +132,8 @@ async fn a_running_controller_goes_back_from_dual_write_and_ends() {
     assert_eq!(ended.object["versions_below"], 0, "no broker would ignore the next controller");
     let kept = fs::read_to_string(cluster.file("data").join(ROLLBACK_FILE)).unwrap();
     let kept: Value = serde_json::from_str(&kept).unwrap();
-    let marker = kept["kept"][0]["znodes"].as_array().unwrap().iter().find(|it| it["path"] == "/migration").unwrap();
+    let marker =
+        kept["kept"][0]["znodes"].as_array().unwrap().iter().find(|znode| znode["path"] == "/migration").unwrap();
     let quorum = |text: &str| serde_json::from_str::<Value>(text).unwrap()["quorum"].clone();
     assert_eq!(quorum(marker["text"].as_str().unwrap()), quorum(std::str::from_utf8(&before.data).unwrap()));
     // The process has exited by itself, successfully.

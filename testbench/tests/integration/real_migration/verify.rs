@@ -9,7 +9,7 @@ use crate::harness::{Cluster, FinishedRun, RunningController};
 
 fn difference<'a>(ended: &'a FinishedRun, path: &str) -> &'a Value {
     let differences = ended.object["differences"].as_array().unwrap();
-    differences.iter().find(|it| it["path"] == path).unwrap_or_else(|| panic!("{path}: {ended:#?}"))
+    differences.iter().find(|difference| difference["path"] == path).unwrap_or_else(|| panic!("{path}: {ended:#?}"))
 }
 
 #[tokio::test]

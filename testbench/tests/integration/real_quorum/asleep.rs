@@ -74,7 +74,7 @@ async fn a_leader_that_sleeps_is_replaced_and_wakes_up_as_a_follower() {
             view.answering().any(|(id, status)| {
                 id == old
                     && status.driver_state == Some(migration::DriverState::Inactive)
-                    && status.quorum.as_ref().is_some_and(|it| it.leader == Some(new.0))
+                    && status.quorum.as_ref().is_some_and(|quorum| quorum.leader == Some(new.0))
             })
         };
         fleet.wait("it woke up as a follower", PATIENCE, follows).await.unwrap();
@@ -150,7 +150,7 @@ async fn a_leader_that_dies_while_it_copies_and_stays_dead_does_not_hold_up_the_
     let status: StatusReport = asked(&fleet.data_dir(leader), &ControlRequest::Status).await;
     assert_eq!(status.decision.as_deref(), Some("DUAL_WRITE_DISAGREED"), "{status:#?}");
     assert!(
-        status.warnings.iter().any(|it| it.contains(&format!("controller {dead} has not announced itself"))),
+        status.warnings.iter().any(|warning| warning.contains(&format!("controller {dead} has not announced itself"))),
         "{status:#?}"
     );
 

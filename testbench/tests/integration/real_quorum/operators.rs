@@ -106,7 +106,8 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
     let backup = session.get_data("/migration").await.unwrap().data;
     trio.make(leader, "one").await.unwrap();
     let end = trio.of(leader).image().position().end_offset;
-    let is_known = |id: &NodeId| trio.of(*id).zookeeper_watermark().is_some_and(|it| it.end_offset >= end);
+    let is_known =
+        |id: &NodeId| trio.of(*id).zookeeper_watermark().is_some_and(|watermark| watermark.end_offset >= end);
     let all_know = async {
         while !IDS.iter().all(is_known) {
             tokio::time::sleep(Duration::from_millis(50)).await;

@@ -221,7 +221,7 @@ async fn every_blocker_is_refused_at_every_entrance() {
             }
             OnMachine(_) => continue,
         };
-        open.extend(found.iter().map(|it| format!("{code:?} at {it}")));
+        open.extend(found.iter().map(|entrance| format!("{code:?} at {entrance}")));
     }
 
     let _controller = old.controller().await;
@@ -234,7 +234,7 @@ async fn every_blocker_is_refused_at_every_entrance() {
         machines.allow_installation().await;
         machines.run_script(script).await;
         let found = find_open_restarts(&machines, words).await;
-        open.extend(found.iter().map(|it| format!("{code:?} at {it}")));
+        open.extend(found.iter().map(|entrance| format!("{code:?} at {entrance}")));
     }
     assert!(open.is_empty(), "{}", open.join("\n"));
 

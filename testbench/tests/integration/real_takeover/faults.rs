@@ -181,7 +181,7 @@ async fn no_topic_is_deleted_while_a_broker_has_not_done_its_part() {
     };
     let order = TakeoverRequest { within_seconds: 15, ..TakeoverRequest::default() };
     let (ended, answer) = tokio::join!(old.cluster.take_over(order), deleting);
-    let codes: Vec<_> = answer.unwrap().responses.iter().map(|it| it.error_code).collect();
+    let codes: Vec<_> = answer.unwrap().responses.iter().map(|result| result.error_code).collect();
     assert_eq!(codes, vec![ResponseError::NotController.code(); topics.len()]);
     let ended = ended.unwrap_err();
     assert!(ended.details()["rolled_back_to"].is_number(), "{ended:#?}");

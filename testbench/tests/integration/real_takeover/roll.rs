@@ -32,7 +32,7 @@ async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_
 /// `script`, of util-linux, gives the program a terminal.
 #[tokio::test]
 async fn only_a_typed_yes_answers_a_question() {
-    if !Command::new("script").arg("--version").output().await.is_ok_and(|it| it.status.success()) {
+    if !Command::new("script").arg("--version").output().await.is_ok_and(|output| output.status.success()) {
         return println!("case terminal: not run, it needs `script` of util-linux");
     }
     let old = OldCluster::start(4, 0).await;

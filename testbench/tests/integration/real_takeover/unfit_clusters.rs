@@ -320,7 +320,7 @@ impl<'a> ClusterUnderTest<'a> {
         let mut open = self.report_open_dry_run(words).await;
         // On a busy machine the controller may not have its answers in time, and refuses for that.
         for _ in 0..REPEATS_MAX {
-            if open.as_ref().is_some_and(|it| !it.ends_with(SUCCEEDED)) {
+            if open.as_ref().is_some_and(|outcome| !outcome.ends_with(SUCCEEDED)) {
                 open = self.report_open_dry_run(words).await;
             }
         }
@@ -343,10 +343,9 @@ impl<'a> ClusterUnderTest<'a> {
             ..RollQuestion::default()
         };
         until("only a blocker can hold a restart back", async || {
-            controller
-                .assess_roll(&question)
-                .await
-                .is_ok_and(|it| it.list_obstacles().iter().all(|it| matches!(it, RollObstacle::StartBlocked(_))))
+            controller.assess_roll(&question).await.is_ok_and(|roll| {
+                roll.list_obstacles().iter().all(|obstacle| matches!(obstacle, RollObstacle::StartBlocked(_)))
+            })
         })
         .await;
         let mut open = Vec::new();
@@ -386,11 +385,11 @@ async fn find_open_entrances(row @ (_, action, defects, words): BlockerRow) -> V
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_unfit_cluster_is_refused_at_every_entrance() {
-    let rows = stream::iter(ROWS.iter().filter(|it| it.1 != Migration)).map(async |row @ (code, action, ..)| {
+    let rows = stream::iter(ROWS.iter().filter(|row| row.1 != Migration)).map(async |row @ (code, action, ..)| {
         // A row that fails must not hide the others.
         let open = AssertUnwindSafe(find_open_entrances(*row)).catch_unwind().await;
         let open = open.unwrap_or_else(|_| vec!["its preparation: see the panic above".to_owned()]);
-        open.iter().map(|it| format!("{code:?} ({action:?}) at {it}")).collect::<Vec<_>>()
+        open.iter().map(|entrance| format!("{code:?} ({action:?}) at {entrance}")).collect::<Vec<_>>()
     });
     let open = rows.buffer_unordered(AT_ONCE).concat().await;
     assert!(open.is_empty(), "{}", open.join("\n"));
@@ -399,14 +398,14 @@ async fn every_unfit_cluster_is_refused_at_every_entrance() {
 /// The fake machines have blockers of their own, such as missing replicas, so the exit code alone would prove nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn migrate_counts_each_defect_among_its_blockers() {
-    for (code, ..) in ROWS.iter().filter(|it| it.1 != Start) {
+    for (code, ..) in ROWS.iter().filter(|row| row.1 != Start) {
         assert!(CHECKED_TOGETHER.concat().contains(code), "{code:?} is in no group");
     }
     for codes in CHECKED_TOGETHER {
         let old = OldCluster::start(4, 0).await;
         let cluster = ClusterUnderTest::lay_out(&old).await;
-        let rows = codes.iter().map(|code| ROWS.iter().find(|it| it.0 == *code).unwrap());
-        cluster.cause(&rows.clone().flat_map(|it| it.2).copied().collect::<Vec<_>>()).await;
+        let rows = codes.iter().map(|code| ROWS.iter().find(|row| row.0 == *code).unwrap());
+        cluster.cause(&rows.clone().flat_map(|row| row.2).copied().collect::<Vec<_>>()).await;
         let (controller, _server) = cluster.start_controller().await;
         let ended = cluster.machines.run_verb("migrate --dry-run").await;
         // For some causes the check has other words than the controller.
@@ -414,7 +413,7 @@ async fn migrate_counts_each_defect_among_its_blockers() {
             ended.stderr.contains(&format!("blocker  {}  ", code.name()))
                 && (*action != Migration || ended.stderr.contains(words))
         };
-        let missed: Vec<_> = rows.filter(|it| !is_listed(it)).map(|it| it.0).collect();
+        let missed: Vec<_> = rows.filter(|row| !is_listed(row)).map(|row| row.0).collect();
         assert!(ended.code == Some(3) && missed.is_empty(), "{missed:?}: {}", ended.stderr);
         controller.stop().await.unwrap();
     }

@@ -109,7 +109,7 @@ impl WorkloadClient {
         Failure::failed(format!("the client {} ended by itself ({status})", self.name)).why(self.last_words()).next(
             format!(
                 "see its whole output in {}",
-                self.files.each_ref().map(|it| it.display().to_string()).join(" and ")
+                self.files.each_ref().map(|file| file.display().to_string()).join(" and ")
             ),
         )
     }

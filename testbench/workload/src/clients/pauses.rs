@@ -112,8 +112,9 @@ mod tests {
                 Step::End(at) => pauses.end(ElapsedMillis(at)),
             }
         }
-        let numbers =
-            |it: &PhasePauses| (it.phase.clone(), it.events, it.longest_ms, it.longest_of_a_partition_ms, it.partition);
+        let numbers = |pauses: &PhasePauses| {
+            (pauses.phase.clone(), pauses.events, pauses.longest_ms, pauses.longest_of_a_partition_ms, pauses.partition)
+        };
         pauses.phases().iter().map(numbers).collect()
     }
 

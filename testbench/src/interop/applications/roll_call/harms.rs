@@ -123,7 +123,7 @@ pub(in crate::interop::applications) async fn run(run: &ScenarioRun) -> Result<(
             acceptance,
         );
     }
-    let innocent = operator.named.iter().find(|it| it.ends_with("/handshake") || it.ends_with(CURRENT.address));
+    let innocent = operator.named.iter().find(|name| name.ends_with("/handshake") || name.ends_with(CURRENT.address));
     run.check(
         "neither the health check nor the current client is blamed",
         innocent.is_none(),
@@ -132,7 +132,7 @@ pub(in crate::interop::applications) async fn run(run: &ScenarioRun) -> Result<(
     let served = finalized.list_roll_call_names("served", "software");
     run.check(
         "the old release does not count as served",
-        served.iter().all(|it| !it.contains(" 2.3.0")),
+        served.iter().all(|software| !software.contains(" 2.3.0")),
         served.join(", "),
     );
     check_end(&cluster).await?;
@@ -177,21 +177,24 @@ async fn check_inventory(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.attempt("check --rehearse=false").await?;
     let check = cluster.attempt("check --rehearse=false --json").await?;
     let object = check.object();
-    let list = |pointer: &str| object.pointer(pointer).and_then(|it| it.as_array().cloned()).unwrap_or_default();
-    let is_blocked = check.was_refused() && list("/findings").iter().any(|it| it["accept"][0] == OLD_SOFTWARE);
+    let list = |pointer: &str| object.pointer(pointer).and_then(|value| value.as_array().cloned()).unwrap_or_default();
+    let is_blocked =
+        check.was_refused() && list("/findings").iter().any(|finding| finding["accept"][0] == OLD_SOFTWARE);
     run.check("`check` has a blocker for the old librdkafka", is_blocked, &check);
     let is_connected = |version: &str| {
-        let is_meant = |it: &serde_json::Value| it["version"].as_str().is_some_and(|it| it.starts_with(version));
-        list("/clients/software")
-            .iter()
-            .any(|it| is_meant(it) && it["listener"] == LISTENER && it["connections"].as_u64() > Some(0))
+        let is_meant =
+            |software: &serde_json::Value| software["version"].as_str().is_some_and(|found| found.starts_with(version));
+        list("/clients/software").iter().any(|software| {
+            is_meant(software) && software["listener"] == LISTENER && software["connections"].as_u64() > Some(0)
+        })
     };
     run.check(
         "its inventory has both releases",
         is_connected("2.3.0") && is_connected("2.16."),
         &object["clients"]["software"],
     );
-    let has_host = list("/clients/groups").iter().any(|it| it["name"] == "slow" && it["hosts"][0] == "127.0.1.7");
+    let has_host =
+        list("/clients/groups").iter().any(|group| group["name"] == "slow" && group["hosts"][0] == "127.0.1.7");
     run.check("and the groups with their hosts", has_host, &object["clients"]["groups"]);
     let plan = fs::read_to_string(run.folder.join("plan.html")).unwrap_or_default();
     run.check("so has the plan", plan.contains(">127.0.1.7"), "plan.html");

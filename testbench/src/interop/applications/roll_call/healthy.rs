@@ -103,7 +103,7 @@ pub(in crate::interop::applications) async fn run(run: &ScenarioRun) -> Result<(
         let names = migrate.list_roll_call_names(answer, subject);
         run.check(
             &format!("the roll call has the {subject} {name} as {answer}"),
-            names.iter().any(|it| it == name),
+            names.iter().any(|listed| listed == name),
             names.join(", "),
         );
     }

@@ -72,7 +72,7 @@ impl TrafficSpec<'_> {
         python.args(["traffic.py", &cluster.bootstrap_at(self.listener)]).args(self.roles);
         python.env("LD_PRELOAD", run.folder.join("own_address.so"));
         python.env("OWN_ADDRESS", self.address).env("USER_NAME", self.user);
-        let first_role = self.roles.first().and_then(|it| it.split('(').next()).unwrap_or_default();
+        let first_role = self.roles.first().and_then(|role| role.split('(').next()).unwrap_or_default();
         RunningApplication::start_with_input(
             run,
             &format!("{first_role}-{}", self.address),

@@ -118,7 +118,7 @@ impl LoginBroker {
         let request = OffsetFetchRequest::default().with_group_id(group).with_topics(Some(vec![topic]));
         let response = KafkaConnection::open(&self.own_address).await?.ask(&request, 5).await?;
         check_code(response.error_code)?;
-        Ok(response.topics.iter().flat_map(|it| &it.partitions).any(|it| it.committed_offset > 0))
+        Ok(response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.committed_offset > 0))
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut measured = Vec::new();
     for (row, program) in expected.iter().zip(&programs) {
         wait_until("the previous client is gone", async || {
-            reader.count_connections(&old).await.is_ok_and(|it| it.values().all(|&count| count == 0))
+            reader.count_connections(&old).await.is_ok_and(|counts| counts.values().all(|&count| count == 0))
         })
         .await?;
         let earlier = reader.count_connections(&old).await?;
@@ -150,7 +150,7 @@ impl RunningClient {
         let mut served = Vec::new();
         for login in LOGINS {
             let group = name_group(&self.name, broker, login);
-            let has_read = self.results.get(&group).is_some_and(|it| it == "ok");
+            let has_read = self.results.get(&group).is_some_and(|result| result == "ok");
             if has_read && holds_within(COMMIT_MAX, async || broker.has_commit(&group).await.unwrap_or(false)).await {
                 served.push(login.to_owned());
             }

@@ -73,7 +73,7 @@ pub(crate) fn format_client_releases(root: &Path) -> Result<String, Failure> {
     for row in read_table(root)? {
         let mut cells = vec![row.describe()];
         for login in LOGINS {
-            let has_login = |served: &str| served.split(' ').any(|it| it == login);
+            let has_login = |served: &str| served.split(' ').any(|name| name == login);
             let result = match (has_login(&row.served_by_3_9), has_login(&row.served_by_4)) {
                 (true, true) => "works",
                 (true, false) => "**refused**",

@@ -82,19 +82,21 @@ async fn check_record(site: &RolloutSite<'_>) -> Result<(), Failure> {
     let text = site.run_on(DESK, &format!("cat {FOLDER}/scripts/record.jsonl")).await?;
     let entries: Vec<serde_json::Value> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     for broker in site.brokers() {
-        let is_restart = |it: &&serde_json::Value| {
-            it["machine"] == format!("broker{}", broker.id)
-                && it["script"].as_str().is_some_and(|script| script.contains("systemctl stop kafka"))
+        let is_restart = |entry: &&serde_json::Value| {
+            entry["machine"] == format!("broker{}", broker.id)
+                && entry["script"].as_str().is_some_and(|script| script.contains("systemctl stop kafka"))
         };
         let begun = entries.iter().rfind(is_restart);
-        let has_ended =
-            entries.iter().any(|it| Some(&it["id"]) == begun.map(|it| &it["id"]) && it["result"] == "succeeded");
+        let has_ended = entries
+            .iter()
+            .any(|entry| Some(&entry["id"]) == begun.map(|restart| &restart["id"]) && entry["result"] == "succeeded");
         site.run.check("the record has the restart, and its result", has_ended, format_args!("broker {}", broker.id));
     }
     let passwords = super::secrets::list_passwords(site).await?;
     let is_encoded = |word: &&str| word.len() > 60 && word.contains(char::is_uppercase) && !word.contains('/');
-    let encoded = text.split(|it: char| !it.is_ascii_alphanumeric() && !"+/=".contains(it)).find(is_encoded);
-    let has_secret = passwords.iter().any(|it| text.contains(it)) || encoded.is_some();
+    let encoded =
+        text.split(|character: char| !character.is_ascii_alphanumeric() && !"+/=".contains(character)).find(is_encoded);
+    let has_secret = passwords.iter().any(|password| text.contains(password)) || encoded.is_some();
     site.run.check("the record has no secret", !has_secret, format_args!("{} entries, {encoded:?}", entries.len()));
     Ok(())
 }

@@ -58,7 +58,7 @@ pub(super) async fn cut_power_during_hand_over(site: &RolloutSite<'_>) -> Result
     machines.power_on(&hosts).await?;
     // The third may have missed the hand-over.
     let have_started =
-        holds_within(STEP_MAX, async || site.count_kafka_controllers().await.is_ok_and(|it| it >= 2)).await;
+        holds_within(STEP_MAX, async || site.count_kafka_controllers().await.is_ok_and(|count| count >= 2)).await;
     if site.run.check("Kafka's controllers start by themselves", have_started, site.count_kafka_controllers().await?) {
         site.check_has_controller().await;
     }

@@ -40,10 +40,12 @@ pub(super) async fn raise_retention(site: &RolloutSite<'_>) -> Result<(), Failur
         migrated
             .run(&format!("find /var/lib/kafka/{topic}-0 -name 00000000000000000000.log"))
             .await
-            .map(|it| !it.is_empty())
+            .map(|found| !found.is_empty())
     };
-    wait_until("broker 1 deletes what has expired", async || has_first_segment("expired").await.is_ok_and(|it| !it))
-        .await?;
+    wait_until("broker 1 deletes what has expired", async || {
+        has_first_segment("expired").await.is_ok_and(|has_segment| !has_segment)
+    })
+    .await?;
     site.run.check("broker 1 keeps the younger messages", has_first_segment("kept").await?, "by its files");
     Ok(())
 }
@@ -80,7 +82,9 @@ pub(super) async fn add_disk(site: &RolloutSite<'_>) -> Result<(), Failure> {
     site.check_is_on_zookeeper().await?;
     // A single replica would hold back the restarts of later cases.
     client.reassign(1, "single", &BROKERS).await?;
-    let is_copied = async || client.read_partition(1, "single", 0).await.is_ok_and(|it| it.isr.len() == BROKERS.len());
+    let is_copied = async || {
+        client.read_partition(1, "single", 0).await.is_ok_and(|partition| partition.isr.len() == BROKERS.len())
+    };
     wait_until("the topic has three replicas", is_copied).await
 }
 

@@ -28,8 +28,8 @@ pub(super) async fn hang_during_rollback(site: &RolloutSite<'_>) -> Result<(), F
     let output = rollback.finish().await?;
     site.run.check("`rollback` gives up by itself", has_ended && !output.succeeded(), &output);
     let codes = output.list_announced_codes();
-    let mut since_restart = codes.iter().skip_while(|it| **it != MessageCode::RestartBegun.about(1));
-    let is_reported = since_restart.any(|it| it == MessageCode::Waiting.name());
+    let mut since_restart = codes.iter().skip_while(|code| **code != MessageCode::RestartBegun.about(1));
+    let is_reported = since_restart.any(|code| code == MessageCode::Waiting.name());
     site.run.check("it reports that it waits for that restart", is_reported, codes.join(", "));
 
     site.check_advice("migrate --yes", "--cancel-rollback").await?;

@@ -31,7 +31,7 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
     site.go_half_way().await?;
     site.run.step("broker1 is switched off");
     machines.power_off(&["broker1"]).await?;
-    let is_gone = async || client.read_metadata(2).await.is_ok_and(|it| !it.brokers.contains_key(&1));
+    let is_gone = async || client.read_metadata(2).await.is_ok_and(|metadata| !metadata.brokers.contains_key(&1));
     wait_until("its session has ended", is_gone).await?;
     let output = site.attempt("rollback --yes --accept BROKER_LEFT_BEHIND:1").await?;
     let is_governed = client.read_metadata(2).await?.controller.is_some_and(|id| BROKERS.contains(&id));
@@ -54,7 +54,8 @@ pub(super) async fn retire_dead_broker(site: &RolloutSite<'_>) -> Result<(), Fai
     }
     machines.power_on(&["broker4"]).await?;
     machines.start_broker(4, site.cluster.old_release).await?;
-    let is_listed = async |wanted| client.read_metadata(1).await.is_ok_and(|it| it.brokers.contains_key(&4) == wanted);
+    let is_listed =
+        async |wanted| client.read_metadata(1).await.is_ok_and(|metadata| metadata.brokers.contains_key(&4) == wanted);
     wait_until("broker 4 has started", async || is_listed(true).await).await?;
     client.create_topic(1, "moved", &[&[2, 3, 4]]).await?;
     client.write(1, "moved", 0, 100).await?;

@@ -68,8 +68,8 @@ impl Team<'_> {
 
     async fn check_alerts_are_quiet(&self, when: &str) -> Result<(), Failure> {
         let is_quiet = async || {
-            self.query(SEES_CONTROLLER).await.is_ok_and(|it| it.len() == 1)
-                && self.query(ACTIVE).await.is_ok_and(|it| it.is_empty())
+            self.query(SEES_CONTROLLER).await.is_ok_and(|series| series.len() == 1)
+                && self.query(ACTIVE).await.is_ok_and(|alerts| alerts.is_empty())
         };
         self.site.run.check(
             &format!("{when} Prometheus sees one active controller"),
@@ -80,7 +80,7 @@ impl Team<'_> {
     }
 
     async fn check_alert_begins(&self, alert: &str) {
-        let is_active = async || self.query(ACTIVE).await.is_ok_and(|it| it.iter().any(|name| name == alert));
+        let is_active = async || self.query(ACTIVE).await.is_ok_and(|alerts| alerts.iter().any(|name| name == alert));
         self.site.run.check(&format!("the condition of {alert} holds"), holds_within(STEP_MAX, is_active).await, "");
     }
 
@@ -102,9 +102,9 @@ impl Team<'_> {
         name_exporter(site, &checked).await?;
 
         let findings = checked.select_findings("MONITORING_CHANGES");
-        let advice = findings.first().map(|it| it["remedy"].to_string()).unwrap_or_default();
+        let advice = findings.first().map(|finding| finding["remedy"].to_string()).unwrap_or_default();
         let mut targets = Vec::from_iter(
-            advice.split([' ', ',']).filter(|it| it.starts_with("broker") && it.contains(':')).map(str::to_owned),
+            advice.split([' ', ',']).filter(|word| word.starts_with("broker") && word.contains(':')).map(str::to_owned),
         );
         site.run.check("`check` names the three targets to add", targets.len() == 3, &advice);
         targets.extend((1..=4).map(|id| format!("broker{id}:7071")));
@@ -139,8 +139,11 @@ impl Team<'_> {
             .await?;
         let diffs = runbook.list_blocks("First, change your template", "diff")?;
         site.run.check("one diff serves all brokers", diffs.len() == 1, diffs.concat());
-        let password =
-            copy.lines().find(|it| it.starts_with(LOGIN)).and_then(|it| it.rsplit('"').nth(1)).unwrap_or_default();
+        let password = copy
+            .lines()
+            .find(|line| line.starts_with(LOGIN))
+            .and_then(|line| line.rsplit('"').nth(1))
+            .unwrap_or_default();
         site.run.check(
             "the runbook has no password",
             !runbook.0.contains(password) && !runbook.0.contains("kafka-secret"),
@@ -150,9 +153,9 @@ impl Team<'_> {
         let mut lines = Vec::from_iter(site.run_on(DESK, &format!("cat {TEMPLATE}")).await?.lines().map(str::to_owned));
         for line in diffs.concat().lines() {
             if let Some(key) = line.strip_prefix("- ") {
-                lines.retain(|it| !it.starts_with(&format!("{key}=")));
+                lines.retain(|line| !line.starts_with(&format!("{key}=")));
             } else if let Some(start) = line.strip_circumfix("+ ", "<from the copy>") {
-                lines.extend(copy.lines().find(|it| it.starts_with(start)).map(str::to_owned));
+                lines.extend(copy.lines().find(|line| line.starts_with(start)).map(str::to_owned));
             } else if let Some(added) = line.strip_prefix("+ ") {
                 lines.push(added.replace("<id>", "{{ id }}").replace("<host>", "{{ inventory_hostname }}"));
             }
@@ -242,7 +245,8 @@ impl Team<'_> {
         log_in().await?;
         self.run_tool("configs", "--bootstrap-server broker1:9094 --alter --user alice --delete-config SCRAM-SHA-512")
             .await?;
-        let is_refused = log_in().await.is_err_and(|it| it.reasons().concat().contains("Authentication failed"));
+        let is_refused =
+            log_in().await.is_err_and(|failure| failure.reasons().concat().contains("Authentication failed"));
         self.site.run.check("a revoked user can't log in", is_refused, "");
         Ok(())
     }
@@ -298,7 +302,7 @@ impl Team<'_> {
         let object = remains.object();
         let lists =
             ["zookeeper", "old_release"].map(|subject| [&object[subject]["holds"], &object[subject]["unjudged"]]);
-        let can_go = lists.iter().flatten().all(|it| it.as_array().is_some_and(Vec::is_empty));
+        let can_go = lists.iter().flatten().all(|list| list.as_array().is_some_and(Vec::is_empty));
         site.run.check("`check` lets ZooKeeper and the old release go", can_go, remains);
         let fired = self.query(FIRED).await?;
         site.run.check("no alert has fired", fired.is_empty(), fired.join(", "));

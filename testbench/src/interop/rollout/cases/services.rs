@@ -34,7 +34,7 @@ pub(super) async fn stop_broker_beside_controller(site: &RolloutSite<'_>) -> Res
     site.run.step("the script is run by hand");
     broker.run("/opt/kafka/bin/kafka-server-stop.sh").await?;
     broker.restart().await?;
-    let is_new = async || broker.run(FIND_KAFKA_CONTROLLER).await.is_ok_and(|it| !it.is_empty() && it != after);
+    let is_new = async || broker.run(FIND_KAFKA_CONTROLLER).await.is_ok_and(|pid| !pid.is_empty() && pid != after);
     let is_back = holds_within(REACTION_MAX, is_new).await;
     site.run.check("the controller comes back by itself", is_back, broker.run(FIND_KAFKA_CONTROLLER).await?);
     site.check_is_finished().await
@@ -64,8 +64,8 @@ pub(super) async fn break_old_launch(site: &RolloutSite<'_>) -> Result<(), Failu
     let broker = site.broker(1);
     site.go_half_way().await?;
     let before = broker.ask("pid").await?;
-    let is_launch_named: fn(&CommandOutput) -> bool = |it| it.has_failed_with("OLD_LAUNCH_FAILS:1");
-    let is_edit_named: fn(&CommandOutput) -> bool = |it| it.blames("migration/kafka-env.sh");
+    let is_launch_named: fn(&CommandOutput) -> bool = |output| output.has_failed_with("OLD_LAUNCH_FAILS:1");
+    let is_edit_named: fn(&CommandOutput) -> bool = |output| output.blames("migration/kafka-env.sh");
     for (damage, what, is_named, repair) in [
         (
             format!("mv /opt/kafka link; ln -s {} /opt/kafka", new_release()),
@@ -104,7 +104,7 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     broker.stop().await?;
     broker.ask("restore-drop-in").await?;
     broker.ask("start").await?;
-    let names_log = async || site.attempt("status").await.is_ok_and(|it| it.mentions("__cluster_metadata-0"));
+    let names_log = async || site.attempt("status").await.is_ok_and(|output| output.mentions("__cluster_metadata-0"));
     let is_named = holds_within(STEP_MAX, names_log).await;
     site.run.check("`status` names the outdated log", is_named, site.attempt("status").await?);
     let migrate = "migrate --yes --brokers 1 --accept TOO_FEW_REPLICAS:meanwhile";

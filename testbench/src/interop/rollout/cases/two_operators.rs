@@ -36,7 +36,8 @@ pub(super) async fn go_both_ways(site: &RolloutSite<'_>) -> Result<(), Failure> 
     let watch = async {
         loop {
             // Neither command restarts broker 2.
-            isr_sizes.extend(site.cluster.client.read_partition(2, ORDERS, 0).await.map(|it| it.isr.len()));
+            isr_sizes
+                .extend(site.cluster.client.read_partition(2, ORDERS, 0).await.map(|partition| partition.isr.len()));
             sleep(Duration::from_millis(250)).await;
         }
     };

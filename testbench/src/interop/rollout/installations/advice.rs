@@ -47,7 +47,7 @@ pub(super) async fn satisfy_check(site: &RolloutSite<'_>) -> Result<(), Failure>
             return Err(Failure::failed("`check` has failed").why(output.to_string()));
         }
     }
-    let counts: Vec<_> = edits.iter().map(|it| it.1).collect();
+    let counts: Vec<_> = edits.iter().map(|edit| edit.1).collect();
     let holds = counts.iter().all(|count| *count <= 1);
     site.run.check("`check` passes after at most one edit by hand for each broker", holds, format_args!("{counts:?}"));
     Ok(())
@@ -59,7 +59,8 @@ pub(in crate::interop::rollout) async fn name_exporter(
     output: &CommandOutput,
 ) -> Result<(), Failure> {
     let screen = output.read_screen();
-    let Some(checksum) = screen.split('"').find(|it| it.len() == 64 && it.chars().all(|it| it.is_ascii_hexdigit()))
+    let Some(checksum) =
+        screen.split('"').find(|word| word.len() == 64 && word.chars().all(|character| character.is_ascii_hexdigit()))
     else {
         return Ok(());
     };

@@ -93,7 +93,8 @@ async fn change_heaps(site: &RolloutSite<'_>, mut traits: Vec<String>) -> Result
     for (broker, traits) in site.brokers().zip(&mut traits) {
         if broker.has_service().await? {
             broker.ask(&format!("set-variable KAFKA_HEAP_OPTS={LATER_HEAP}")).await?;
-            let lines: Vec<_> = traits.lines().map(|it| if it.starts_with("-Xmx") { LATER_HEAP } else { it }).collect();
+            let lines: Vec<_> =
+                traits.lines().map(|line| if line.starts_with("-Xmx") { LATER_HEAP } else { line }).collect();
             *traits = lines.join("\n");
         }
     }

@@ -33,7 +33,8 @@ pub(in crate::interop) const INSTALLATIONS: ScenarioCatalog<RolloutStory> = Scen
 fn list_shapes() -> Vec<(String, String)> {
     let files =
         std::fs::read_dir(testbed::repository_root().join("testbench/lab/shapes")).into_iter().flatten().flatten();
-    let split = |file: &str| file.strip_suffix(".sh")?.split_once('-').map(|it| (it.0.to_owned(), it.1.to_owned()));
+    let split =
+        |file: &str| file.strip_suffix(".sh")?.split_once('-').map(|parts| (parts.0.to_owned(), parts.1.to_owned()));
     files.filter_map(|file| split(&file.file_name().to_string_lossy())).collect()
 }
 
@@ -41,9 +42,9 @@ fn list_shapes() -> Vec<(String, String)> {
 const ZOOKEEPER_BESIDE: &str = "17";
 
 fn find_case_with(shape: &str) -> Option<&'static str> {
-    let (number, _) = list_shapes().into_iter().find(|it| it.0 == shape || it.1 == shape)?;
+    let (number, _) = list_shapes().into_iter().find(|known| known.0 == shape || known.1 == shape)?;
     let has_it = |cluster: MixedCluster| {
-        cluster.shapes.iter().any(|it| it.contains(&number)) || cluster.has_ensemble && number == ZOOKEEPER_BESIDE
+        cluster.shapes.iter().any(|shape| shape.contains(&number)) || cluster.has_ensemble && number == ZOOKEEPER_BESIDE
     };
     let mut cases = INSTALLATIONS.scenarios.iter();
     cases.find(|case| matches!(case.run.0, ClusterLayout::Mixed(cluster) if has_it(cluster))).map(|case| case.name)
