@@ -205,7 +205,10 @@ mod tests {
     /// The reasons if voter 3001 announces this, next to a ready 3000.
     fn reasons(announced: Option<ControllerAnnouncement>) -> Vec<(i32, UnreadyControllerReason)> {
         let voters = BTreeMap::from([(NodeId(3000), Some(announcement())), (NodeId(3001), announced)]);
-        unready_controllers(&voters, &expected()).into_iter().map(|it| (it.id.0, it.reason)).collect()
+        unready_controllers(&voters, &expected())
+            .into_iter()
+            .map(|controller| (controller.id.0, controller.reason))
+            .collect()
     }
 
     #[test]

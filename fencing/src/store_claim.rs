@@ -184,7 +184,7 @@ mod tests {
         ] {
             let mut after = state;
             let grant = after.claim(&leadership, &expected);
-            assert_eq!(grant.as_ref().map(|it| it.next).map_err(Error::kind), result, "{what}");
+            assert_eq!(grant.as_ref().map(|grant| grant.next).map_err(Error::kind), result, "{what}");
             match grant {
                 Ok(grant) => assert!(after.check_fence(&grant).is_ok() && state.check_fence(&grant).is_err(), "{what}"),
                 Err(_) => assert_eq!(after, state, "{what}"),

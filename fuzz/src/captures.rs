@@ -18,11 +18,12 @@ pub(crate) fn read_base64_lines(file: &str) -> Vec<Vec<u8>> {
 
 /// The contents of all files with this extension in a folder and below it, in the order of their names.
 pub(crate) fn read_files(folder: &str, extension: &str) -> Vec<Vec<u8>> {
-    let (mut pending, mut files) = (vec![in_repository(folder)], Vec::<PathBuf>::new());
+    let mut pending = vec![in_repository(folder)];
+    let mut files = Vec::<PathBuf>::new();
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             pending.extend(fs::read_dir(path).expect(folder).map(|entry| entry.expect(folder).path()));
-        } else if path.extension().is_some_and(|it| it == extension) {
+        } else if path.extension().is_some_and(|found| found == extension) {
             files.push(path);
         }
     }
@@ -41,7 +42,9 @@ pub(crate) struct GoldenMessage {
 pub(crate) fn read_golden_messages(file: &str) -> Vec<GoldenMessage> {
     let parse = |line: &str| {
         let mut columns = line.split('\t');
-        let (name, version, hex) = (columns.next()?.to_owned(), columns.next()?.parse().ok()?, columns.next_back()?);
+        let name = columns.next()?.to_owned();
+        let version = columns.next()?.parse().ok()?;
+        let hex = columns.next_back()?;
         let body = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
         Some(GoldenMessage { name, version, body: body.collect::<Option<_>>()? })
     };

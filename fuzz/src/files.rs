@@ -29,7 +29,9 @@ pub(crate) const PROPERTIES: FuzzTarget = FuzzTarget {
             .with("controller.listener.names", "CONTROLLER");
         if let Ok(config) = BrokerConfig::parse(&text) {
             drop((config.log_dirs(), config.min_in_sync(), config.advice()));
-            drop(in_kraft_mode(config.id().unwrap_or(NodeId(1)), &config, &controller).map(|it| find_refusals(&it)));
+            drop(
+                in_kraft_mode(config.id().unwrap_or(NodeId(1)), &config, &controller).map(|file| find_refusals(&file)),
+            );
         }
     },
     seeds: configurations,

@@ -23,8 +23,8 @@ pub(crate) const SASL_SERVER: FuzzTarget = FuzzTarget {
         let is_login = |key| [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate].contains(&key);
         let seed = |first| join(&[first, handshake("PLAIN"), authenticate(PLAIN_MESSAGE), deletion()]);
         golden("RequestData")
-            .filter(|it| is_login(it.0))
-            .map(|(key, it)| seed(request(key, it.version, &it.body)))
+            .filter(|request| is_login(request.0))
+            .map(|(key, message)| seed(request(key, message.version, &message.body)))
             .collect()
     },
 };
@@ -42,8 +42,9 @@ pub(crate) const SASL_CLIENT: FuzzTarget = FuzzTarget {
         }
     },
     seeds: || {
-        let logins = golden("ResponseData").filter(|(key, it)| (*key, it.version) == (ApiKey::SaslAuthenticate, 2));
-        let plain = logins.map(|(key, it)| join(&[agreement(), response(key, 2, 2, &it.body)]));
+        let logins =
+            golden("ResponseData").filter(|(key, message)| (*key, message.version) == (ApiKey::SaslAuthenticate, 2));
+        let plain = logins.map(|(key, message)| join(&[agreement(), response(key, 2, 2, &message.body)]));
         plain.chain([join(&["r=nonce1,s=c2FsdA==,i=4096", "v=c2lnbmF0dXJl"])]).collect()
     },
 };
@@ -79,9 +80,9 @@ fn relayed_logins() -> Vec<Vec<u8>> {
         parts.push(from("c", request(ApiKey::Metadata, 12, &[1, 0, 0, 0])));
         seeds.push(join(&parts));
     }
-    for (key, it) in golden("ResponseData").filter(|(key, _)| *key == ApiKey::ApiVersions) {
-        let versions = response(key, it.version, 1, &it.body);
-        seeds.push(join(&[from("c", request(key, it.version, &[1, 1, 0])), from("b", versions)]));
+    for (key, message) in golden("ResponseData").filter(|(key, _)| *key == ApiKey::ApiVersions) {
+        let versions = response(key, message.version, 1, &message.body);
+        seeds.push(join(&[from("c", request(key, message.version, &[1, 1, 0])), from("b", versions)]));
     }
     // No brokers, no cluster id, controller 0 and no topics; then the same in an old version.
     for (version, body) in [(12, &[0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1, 0][..]), (2, &[0; 14])] {
@@ -122,7 +123,7 @@ static KERBEROS: LazyLock<CapturedLogin> = LazyLock::new(|| {
 pub(crate) const KERBEROS_TICKETS: FuzzTarget = FuzzTarget {
     name: "kerberos_tickets",
     decode: |input| match split(input)[..] {
-        [ticket, authenticator] => drop(KERBEROS.encrypt(ticket, authenticator).map(|it| KERBEROS.accepts(&it))),
+        [ticket, authenticator] => drop(KERBEROS.encrypt(ticket, authenticator).map(|token| KERBEROS.accepts(&token))),
         _ => _ = KERBEROS.accepts(input) | KERBEROS.finishes(input),
     },
     seeds: || {
@@ -139,7 +140,10 @@ pub(crate) const CERTIFICATE_SUBJECTS: FuzzTarget = FuzzTarget {
     decode: |input| drop(map_certificate(input)),
     seeds: || {
         let certificates = read_base64_lines("fuzz/captures/certificates.txt");
-        assert!(certificates.iter().all(|it| map_certificate(it).is_some()), "a captured certificate has no user");
+        assert!(
+            certificates.iter().all(|certificate| map_certificate(certificate).is_some()),
+            "a captured certificate has no user"
+        );
         certificates
     },
 };

@@ -46,7 +46,7 @@ pub(crate) const RECORDS: FuzzTarget = FuzzTarget {
     seeds: || {
         let values = |batch: Vec<u8>| {
             let records = RecordBatch::parse(&batch).expect("the capture is valid").records().flatten().take(8);
-            join(&records.map(|it| [it.key.unwrap_or_default(), it.value].concat()).collect::<Vec<_>>())
+            join(&records.map(|record| [record.key.unwrap_or_default(), record.value].concat()).collect::<Vec<_>>())
         };
         captured_batches().into_iter().map(values).collect()
     },
@@ -94,7 +94,8 @@ pub(crate) const SNAPSHOTS: FuzzTarget = FuzzTarget {
 fn seal(batch: &[u8]) -> Vec<u8> {
     let mut batch = batch.to_vec();
     if batch.len() >= HEADER_LEN {
-        let (length, checksum) = ((batch.len() - LENGTH.end) as u32, crc32c::crc32c(&batch[CHECKSUM.end..]));
+        let length = (batch.len() - LENGTH.end) as u32;
+        let checksum = crc32c::crc32c(&batch[CHECKSUM.end..]);
         batch[LENGTH].copy_from_slice(&length.to_be_bytes());
         batch[CHECKSUM].copy_from_slice(&checksum.to_be_bytes());
     }

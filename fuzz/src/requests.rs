@@ -12,9 +12,10 @@ pub(crate) const REQUESTS: FuzzTarget = FuzzTarget {
     name: "requests",
     decode: |input| complete(serve_connection(&frame_all(split(input)), false)),
     seeds: || {
-        let mut seeds: Vec<_> = golden("RequestData").map(|(key, it)| request(key, it.version, &it.body)).collect();
+        let mut seeds: Vec<_> =
+            golden("RequestData").map(|(key, message)| request(key, message.version, &message.body)).collect();
         let forwarded = golden("RequestData").filter(|(key, _)| *key == ApiKey::DeleteTopics);
-        seeds.extend(forwarded.map(|(key, it)| envelope(&request(key, it.version, &it.body))));
+        seeds.extend(forwarded.map(|(key, message)| envelope(&request(key, message.version, &message.body))));
         seeds.push(join(&[unframed(&frame_all([&seeds[0][..]])), seeds[1].clone()]));
         seeds
     },
@@ -29,8 +30,8 @@ pub(crate) const RESPONSES: FuzzTarget = FuzzTarget {
         }
     },
     seeds: || {
-        let seed = |(key, it): (ApiKey, GoldenMessage)| {
-            [vec![key as u8, it.version as u8], response(key, it.version, 1, &it.body)].concat()
+        let seed = |(key, message): (ApiKey, GoldenMessage)| {
+            [vec![key as u8, message.version as u8], response(key, message.version, 1, &message.body)].concat()
         };
         golden("ResponseData").map(seed).collect()
     },

@@ -9,7 +9,7 @@ const UNFRAMED: &[u8] = b"raw:";
 
 pub(crate) fn split(mut input: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
-    while let Some(at) = input.windows(SEPARATOR.len()).position(|it| it == SEPARATOR) {
+    while let Some(at) = input.windows(SEPARATOR.len()).position(|window| window == SEPARATOR) {
         parts.push(&input[..at]);
         input = &input[at + SEPARATOR.len()..];
     }
@@ -49,8 +49,8 @@ pub(crate) fn complete(connection: impl Future<Output = ()>) {
 pub(crate) fn asks_for_many_iterations(text: &[u8], key: &str) -> bool {
     let text = String::from_utf8_lossy(text);
     let number = |after: &str| {
-        let digits = after.trim_start_matches(|it: char| !it.is_ascii_digit());
-        digits.split(|it: char| !it.is_ascii_digit()).next()?.parse::<u32>().ok()
+        let digits = after.trim_start_matches(|character: char| !character.is_ascii_digit());
+        digits.split(|character: char| !character.is_ascii_digit()).next()?.parse::<u32>().ok()
     };
     text.split(key).skip(1).filter_map(number).any(|iterations| (8_193..=1_000_000).contains(&iterations))
 }

@@ -60,7 +60,7 @@ fn target_of(path: &str) -> Option<&'static str> {
 
 /// Configs of a topic are imported with the topic, so their target needs both.
 fn is_in(target: &str, path: &str) -> bool {
-    target_of(path).is_some_and(|it| it == target || (target, it) == (CONFIGS.name, TOPICS.name))
+    target_of(path).is_some_and(|found| found == target || (target, found) == (CONFIGS.name, TOPICS.name))
 }
 
 fn decode_tree(target: &str, input: &[u8]) {
@@ -90,7 +90,7 @@ fn decode_tree(target: &str, input: &[u8]) {
 fn decode_znode(path: &str, data: &[u8]) {
     macro_rules! round_trip {
         ($znode:ty $(, $wrap:ident)?) => {
-            check_round_trip(data, |data| <$znode>::decode($($wrap)?(data)), |it| it.encode().to_vec())
+            check_round_trip(data, |data| <$znode>::decode($($wrap)?(data)), |znode| znode.encode().to_vec())
         };
     }
     match ZnodeKind::of(path) {
@@ -110,9 +110,9 @@ fn decode_znode(path: &str, data: &[u8]) {
         ZnodeKind::Migration => round_trip!(marker::MigrationMarker, Some),
         ZnodeKind::ControllerEpoch => drop(controller::decode_epoch(data)),
         ZnodeKind::ProducerIds => {
-            drop(producer_ids::ProducerIdBlock::decode(Some(data)).map(|it| it.map(|it| it.next())))
+            drop(producer_ids::ProducerIdBlock::decode(Some(data)).map(|decoded| decoded.map(|block| block.next())))
         }
-        ZnodeKind::BrokerId(_) => drop(broker::BrokerIdZnode::decode(data).map(|it| it.metadata_versions())),
+        ZnodeKind::BrokerId(_) => drop(broker::BrokerIdZnode::decode(data).map(|znode| znode.metadata_versions())),
         ZnodeKind::Feature => drop(cluster::FeatureZnode::decode(data)),
         ZnodeKind::ClusterId => drop(cluster::decode_cluster_id(data)),
         ZnodeKind::ConfigChange => drop(notification::decode_config_change(data)),
@@ -138,8 +138,9 @@ fn check_round_trip<T>(
 
 /// One seed for each captured znode, but a topic's znodes stay together, up to its second partition.
 fn captured_trees(target: &str) -> Vec<Vec<u8>> {
-    let mut seeds =
-        BTreeSet::from_iter(UNCAPTURED.iter().filter(|it| is_in(target, it.0)).map(|it| line(it.0, it.1.as_bytes())));
+    let mut seeds = BTreeSet::from_iter(
+        UNCAPTURED.iter().filter(|znode| is_in(target, znode.0)).map(|znode| line(znode.0, znode.1.as_bytes())),
+    );
     for file in read_files("libs/kafka/znodes/testdata/captured", "jsonl") {
         let mut groups: BTreeMap<String, Vec<u8>> = BTreeMap::new();
         let tree = ZkBackup::parse(&String::from_utf8_lossy(&file)).expect("the capture is valid").znodes;

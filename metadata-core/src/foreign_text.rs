@@ -193,7 +193,9 @@ mod tests {
 
     #[test]
     fn a_shell_reads_each_argument_as_one_word() {
-        let printable = (' '..='~').flat_map(|it| [it.to_string(), format!("a{it}b"), format!("{it}{it}a")]);
+        let printable = (' '..='~').flat_map(|character| {
+            [character.to_string(), format!("a{character}b"), format!("{character}{character}a")]
+        });
         let words: Vec<_> = printable.chain(["", "$(echo a)", "`echo a`", "{a,b}", "é"].map(str::to_owned)).collect();
         let mut command = shell_command!(r"printf '%s\n'");
         command += words.iter().map(|word| shell_command!(" {}", word)).collect();

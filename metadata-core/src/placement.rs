@@ -234,7 +234,11 @@ mod tests {
         for start in 0..24 {
             let replicas: Vec<_> =
                 (0..8).flat_map(|number| placer.place(PartitionId(number), start, 2).unwrap()).collect();
-            assert_eq!([0, 1, 2, 3].map(|id| replicas.iter().filter(|it| it.0 == id).count()), [4; 4], "from {start}");
+            assert_eq!(
+                [0, 1, 2, 3].map(|id| replicas.iter().filter(|replica| replica.0 == id).count()),
+                [4; 4],
+                "from {start}"
+            );
         }
     }
 

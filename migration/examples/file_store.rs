@@ -54,7 +54,8 @@ fn encode(image: &MetadataImage) -> Result<Vec<Vec<u8>>> {
     // Metadata that has never been in a log has neither a version nor a state of migration.
     let version = image.features().metadata_version();
     let records = image.to_records_at(version.unwrap_or(MetadataVersion::LATEST_PRODUCTION)).map_err(invalid)?;
-    let records = records.filter(|it| version.is_some() || !matches!(it.record, MetadataRecord::ZkMigrationState(_)));
+    let records = records
+        .filter(|versioned| version.is_some() || !matches!(versioned.record, MetadataRecord::ZkMigrationState(_)));
     let encode_one = |record: VersionedRecord| {
         let mut bytes = Vec::new();
         record.encode(&mut bytes).map(|()| bytes).map_err(invalid)
@@ -138,8 +139,9 @@ impl MetadataStore for FileStore {
         self.update(|content| {
             let mut state = content.state();
             let grant = state.claim(leadership, expected)?;
-            content.claim =
-                state.claim.map(|it| (it.holder.id.0, it.holder.epoch.0, it.epoch_began.map(|it| it.0), it.count));
+            content.claim = state.claim.map(|claim| {
+                (claim.holder.id.0, claim.holder.epoch.0, claim.epoch_began.map(|offset| offset.0), claim.count)
+            });
             Ok(grant)
         })
     }
@@ -190,7 +192,8 @@ impl StoreWriter for FileWriter {
 
     async fn barrier(&mut self) -> Result<Position> {
         // Writing the file again makes a write durable whose outcome was unknown.
-        let position = self.store.update(|it| it.state().check_fence(&self.grant).map(|()| it.state().position))?;
+        let position =
+            self.store.update(|content| content.state().check_fence(&self.grant).map(|()| content.state().position))?;
         self.has_failed = false;
         Ok(position)
     }
@@ -231,9 +234,14 @@ pub(crate) async fn migrate(store: FileStore) -> std::result::Result<MetadataIma
     let builder = Migration::builder(MigrationOptions::new("example"), Arc::new(log.clone()), Arc::new(store));
     let (migration, handle) = builder.sole_voter(node).without_brokers().build()?;
     let running = tokio::spawn(migration.run());
-    let status =
-        handle.watch().wait_for(|it| it.state == DriverState::DualWrite || it.blocked_by.is_some()).await?.clone();
-    if let Some(reason) = status.reason.filter(|_| status.blocked_by.is_some()) {
+    let status = handle
+        .watch()
+        .wait_for(|status| status.state == DriverState::DualWrite || status.blocked_by.is_some())
+        .await?
+        .clone();
+    if status.blocked_by.is_some()
+        && let Some(reason) = status.reason
+    {
         return Err(reason.to_string().into());
     }
 

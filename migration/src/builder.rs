@@ -201,11 +201,11 @@ mod tests {
     #[test]
     fn what_cannot_work_is_refused() {
         let plain = StoreCapability::new("etcd");
-        let complete = |it: MigrationBuilder| it.sole_voter(NodeId(1)).without_brokers();
-        let taking_over = |mut it: MigrationBuilder| {
+        let complete = |builder: MigrationBuilder| builder.sole_voter(NodeId(1)).without_brokers();
+        let taking_over = |mut builder: MigrationBuilder| {
             let endpoint = ListenerEndpoint { host: "c1".to_owned(), port: 9092, security_protocol: 0 };
-            it.options.relay_endpoints.insert("PLAINTEXT".to_owned(), endpoint);
-            complete(it)
+            builder.options.relay_endpoints.insert("PLAINTEXT".to_owned(), endpoint);
+            complete(builder)
         };
         let rows: [(_, &dyn Fn(MigrationBuilder) -> MigrationBuilder, _); 6] = [
             (plain.clone(), &complete, None),
@@ -213,7 +213,7 @@ mod tests {
             (plain.clone().with_brokers(true), &complete, Some(SetupError::BrokersUnwatched("etcd"))),
             (plain.clone(), &taking_over, Some(SetupError::NoChannel)),
             (plain.clone(), &MigrationBuilder::without_brokers, Some(SetupError::NoVoters)),
-            (plain, &|it| it.sole_voter(NodeId(1)), Some(SetupError::BrokersUnknown)),
+            (plain, &|builder| builder.sole_voter(NodeId(1)), Some(SetupError::BrokersUnknown)),
         ];
         for (capability, add_parts, expected) in rows {
             let store = Arc::new(MemStore::new().declaring(capability));

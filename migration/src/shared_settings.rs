@@ -307,13 +307,14 @@ mod tests {
         }
         let image = delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0));
         let assigned = [[0, 3000], [3000, 2], [2, 1], [1, 3], [3, 0], [0, 2], [3000, 1], [2, 3000]];
-        let partitions = (0..).zip(assigned).map(|(number, it)| partition(2, number, &it, it[0], &it));
+        let partitions =
+            (0..).zip(assigned).map(|(number, replicas)| partition(2, number, &replicas, replicas[0], &replicas));
         let written: Vec<_> = [topic(2, "new")].into_iter().chain(partitions).collect();
         let mut leaders = Vec::new();
         for record in select_appendable(&written, &image, &BTreeSet::new()) {
-            let MetadataRecord::Partition(it) = record.record else { continue };
-            assert_ne!(it.replicas[0].0 / 2, it.replicas[1].0 / 2, "{it:?}");
-            leaders.push(it.leader.0);
+            let MetadataRecord::Partition(partition) = record.record else { continue };
+            assert_ne!(partition.replicas[0].0 / 2, partition.replicas[1].0 / 2, "{partition:?}");
+            leaders.push(partition.leader.0);
         }
         leaders.sort_unstable();
         assert_eq!(leaders, [0, 0, 1, 1, 2, 2, 3, 3]);
@@ -368,7 +369,7 @@ mod tests {
         let appends = split_into_appends(vec![VersionedRecord::new(removal, 0)]);
         let names: Vec<_> = select_appendable(&appends[0], &MetadataImage::empty(), &BTreeSet::new())
             .iter()
-            .map(|it| it.record.name())
+            .map(|versioned| versioned.record.name())
             .collect();
         assert_eq!(
             names,

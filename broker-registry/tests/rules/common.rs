@@ -116,13 +116,13 @@ impl World {
 
     /// How a broker is registered: `None`, or whether it is fenced and whether it is a migrating ZooKeeper broker.
     pub(crate) fn registered(&self, id: i32) -> Option<(bool, bool)> {
-        self.image.cluster().broker(NodeId(id)).map(|it| (it.fenced, it.is_migrating_zk_broker))
+        self.image.cluster().broker(NodeId(id)).map(|broker| (broker.fenced, broker.is_migrating_zk_broker))
     }
 
     /// Whether a registered broker is fenced, and whether it is in controlled shutdown.
     pub(crate) fn stands(&self, id: i32) -> (bool, bool) {
-        let it = self.image.cluster().broker(NodeId(id)).unwrap();
-        (it.fenced, it.in_controlled_shutdown)
+        let broker = self.image.cluster().broker(NodeId(id)).unwrap();
+        (broker.fenced, broker.in_controlled_shutdown)
     }
 
     pub(crate) fn epoch(&self, id: i32) -> BrokerEpoch {
@@ -132,7 +132,7 @@ impl World {
     /// Why a broker is kept out.
     pub(crate) fn kept_out(&self, id: i32) -> Vec<UnreadyReason> {
         let planned = plan_registrations(&self.view());
-        planned.kept_out.into_iter().filter(|it| it.id == NodeId(id)).map(|it| it.reason).collect()
+        planned.kept_out.into_iter().filter(|broker| broker.id == NodeId(id)).map(|broker| broker.reason).collect()
     }
 }
 

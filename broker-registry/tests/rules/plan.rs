@@ -192,7 +192,7 @@ fn an_unfit_broker_is_kept_out_or_fenced_and_named() {
             let expected = if registered_before { FENCED } else { None };
             assert_eq!(world.registered(1001), expected, "{name}");
             let reasons = world.kept_out(1001);
-            assert!(reasons.iter().any(|it| it.to_string().contains(reason)), "{name}: {reasons:?}");
+            assert!(reasons.iter().any(|found| found.to_string().contains(reason)), "{name}: {reasons:?}");
         }
     }
 }
@@ -292,8 +292,8 @@ fn heartbeats_fence_unfence_and_shut_down() {
     let mut step = |heartbeat: BrokerHeartbeat| {
         world.beat(1, heartbeat).unwrap();
         world.settle();
-        let it = world.image.cluster().broker(NodeId(1)).unwrap();
-        (it.fenced, it.in_controlled_shutdown)
+        let broker = world.image.cluster().broker(NodeId(1)).unwrap();
+        (broker.fenced, broker.in_controlled_shutdown)
     };
     assert_eq!(step(BrokerHeartbeat { want_fence: true, ..heartbeat(epoch) }), (true, false));
     assert_eq!(step(BrokerHeartbeat { want_shutdown: true, ..heartbeat(epoch) }), (true, false), "it leads nothing");
@@ -548,7 +548,7 @@ fn a_registration_under_another_brokers_id_does_that_broker_no_harm() {
             assert_eq!(world.kept_out(1), [], "{stranger:?}");
             let assessed = assess(&world.view(), &Default::default(), BrokerServiceKind::Served);
             assert_eq!(assessed.readiness, ClaimReadiness::Ready { served: 1, unserved: vec![] });
-            let shown = |it: &BrokerWarning| matches!(it, BrokerWarning::Refused(_));
+            let shown = |warning: &BrokerWarning| matches!(warning, BrokerWarning::Refused(_));
             assert!(assessed.brokers[0].warnings.iter().any(shown), "{:?}", assessed.brokers);
         }
     }
@@ -741,7 +741,7 @@ fn the_registered_run_is_current_only_while_nothing_suggests_a_restart() {
             }
             let id = NodeId(1);
             let view = world.view();
-            let znode = view.present(id).map(|it| it.incarnation);
+            let znode = view.present(id).map(|broker| broker.incarnation);
             let state = RunState::of(id, view.registered(id).unwrap(), znode, view.sessions);
             assert_eq!(state, expected, "{what}; it has asked to be registered: {asks}");
             assert_eq!((has_run_ended(id, &view), is_unheard(id, &view)), (state == Ended, state != Current), "{what}");

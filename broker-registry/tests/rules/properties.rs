@@ -55,8 +55,8 @@ fn happens(world: &mut World, happening: &LifeEvent) {
         }
         LifeEvent::Asks { id, number, zk: false } => drop(world.ask(kraft_request(*id, *number))),
         LifeEvent::Beats { id, want_fence } => {
-            if let Some(it) = world.image.cluster().broker(NodeId(*id)) {
-                let _ = world.beat(*id, BrokerHeartbeat { want_fence: *want_fence, ..heartbeat(it.epoch) });
+            if let Some(broker) = world.image.cluster().broker(NodeId(*id)) {
+                let _ = world.beat(*id, BrokerHeartbeat { want_fence: *want_fence, ..heartbeat(broker.epoch) });
             }
         }
         LifeEvent::Expires(id) => world.sessions.expire(NodeId(*id)),
@@ -83,7 +83,7 @@ proptest! {
         prop_assert_eq!(plan_registrations(&world.view()).changes, vec![]);
         for (id, registration) in world.image.cluster().brokers() {
             let kraft_serves = !registration.fenced && !registration.is_migrating_zk_broker;
-            let zk_alive = world.watched.as_ref().is_some_and(|it| it.contains_key(&id));
+            let zk_alive = world.watched.as_ref().is_some_and(|watched| watched.contains_key(&id));
             prop_assert!(!(kraft_serves && zk_alive), "S76: {} serves twice", id);
             prop_assert!(!(pre_migration && kraft_serves), "a KRaft broker before the copy: {}", id);
         }
@@ -119,7 +119,7 @@ proptest! {
     fn epochs_of_a_broker_are_its_registrations_own(happenings in proptest::collection::vec(happening(), 0..40)) {
         let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
         let mut seen: BTreeMap<NodeId, (BrokerEpoch, IncarnationId)> = BTreeMap::new();
-        for it in happenings.iter().flat_map(|it| [it.clone(), LifeEvent::Writes]) {
+        for it in happenings.iter().flat_map(|event| [event.clone(), LifeEvent::Writes]) {
             happens(&mut world, &it);
             for (id, now) in world.image.cluster().brokers() {
                 if let Some(czxid) = watched_czxid(now.incarnation_id) {

@@ -16,13 +16,13 @@ fn assessed(world: &World, assigned: &[(i32, u64)], service: BrokerServiceKind) 
 fn waiting(world: &World, assigned: &[(i32, u64)], service: BrokerServiceKind) -> Vec<(i32, UnreadyReason)> {
     match assessed(world, assigned, service).readiness {
         ClaimReadiness::Ready { .. } => Vec::new(),
-        ClaimReadiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
+        ClaimReadiness::Waiting(unready) => unready.into_iter().map(|broker| (broker.id.0, broker.reason)).collect(),
     }
 }
 
 fn standing(world: &World, id: i32, service: BrokerServiceKind) -> BrokerReadiness {
     let brokers = assessed(world, &[], service).brokers;
-    brokers.into_iter().find(|it| it.facts.id == NodeId(id)).expect("the broker is named")
+    brokers.into_iter().find(|broker| broker.facts.id == NodeId(id)).expect("the broker is named")
 }
 
 /// The table at the top of `readiness.rs`, without a channel.
@@ -127,7 +127,9 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
         let assessment = assessed(&world, &[(1, 3), (2, 3)], BrokerServiceKind::Served).with_probes(&probes);
         let reasons = match assessment.leaving_out(&left_out.iter().copied().map(NodeId).collect()).readiness {
             ClaimReadiness::Ready { .. } => Vec::new(),
-            ClaimReadiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
+            ClaimReadiness::Waiting(unready) => {
+                unready.into_iter().map(|broker| (broker.id.0, broker.reason)).collect()
+            }
         };
         assert_eq!(reasons, expected, "{what}, left out: {left_out:?}");
     }
@@ -181,7 +183,7 @@ fn the_operators_word_waives_what_concerns_serving_alone() {
         assert_eq!(waiting(&world, &[(7, 4)], word), []);
         let warnings = standing(&world, 1, word).warnings;
         let said = format!("has inter.broker.protocol.version {said}");
-        assert!(warnings.iter().any(|it| it.to_string().contains(&said)), "{warnings:?}");
+        assert!(warnings.iter().any(|warning| warning.to_string().contains(&said)), "{warnings:?}");
     }
     // Reasons that protect against mixing up two clusters, or against a wrong version, are not waived.
     let mut foreign = znode(2, 5);
@@ -205,13 +207,13 @@ fn each_fact_has_its_source() {
     world.settle();
     let watched = standing(&world, 1, BrokerServiceKind::Served);
     let asked = standing(&world, 2, BrokerServiceKind::Served);
-    let sources = |it: &BrokerReadiness| {
+    let sources = |broker: &BrokerReadiness| {
         (
-            it.facts.mode.map(|it| it.source),
-            it.facts.cluster_id.as_ref().map(|it| it.source),
-            it.facts.metadata_versions.map(|it| it.source),
-            it.facts.migration_flag.map(|it| (it.value, it.source)),
-            it.facts.log_dirs.map(|it| (it.value, it.source)),
+            broker.facts.mode.map(|fact| fact.source),
+            broker.facts.cluster_id.as_ref().map(|fact| fact.source),
+            broker.facts.metadata_versions.map(|fact| fact.source),
+            broker.facts.migration_flag.map(|fact| (fact.value, fact.source)),
+            broker.facts.log_dirs.map(|fact| (fact.value, fact.source)),
         )
     };
     use BrokerSource::*;
@@ -243,11 +245,15 @@ fn a_generated_id_blocks_where_it_is_sure() {
         world.settings.operator.reserved_broker_max_id = max.map(NodeId);
         world.come(id, 5);
         world.settle();
-        let it = standing(&world, id, BrokerServiceKind::Served);
-        let case = format!("{id} {generated:?} {max:?}: {it:?}");
-        let reason = |it: &UnreadyReason| matches!(it, UnreadyReason::GeneratedId { .. });
-        let doubt = |it: &BrokerWarning| matches!(it, BrokerWarning::PerhapsGeneratedId { .. });
-        assert_eq!((it.unready.iter().any(reason), it.warnings.iter().any(doubt)), (unready, doubted), "{case}");
+        let broker = standing(&world, id, BrokerServiceKind::Served);
+        let case = format!("{id} {generated:?} {max:?}: {broker:?}");
+        let reason = |found: &UnreadyReason| matches!(found, UnreadyReason::GeneratedId { .. });
+        let doubt = |warning: &BrokerWarning| matches!(warning, BrokerWarning::PerhapsGeneratedId { .. });
+        assert_eq!(
+            (broker.unready.iter().any(reason), broker.warnings.iter().any(doubt)),
+            (unready, doubted),
+            "{case}"
+        );
         assert_eq!(world.registered(id).is_some(), !unready, "{case}");
     }
 }
@@ -272,10 +278,10 @@ fn a_refused_claim_on_a_brokers_id_is_shown() {
     world.settle();
     world.ask(kraft_request(1, 1)).unwrap_err();
     world.settle();
-    let it = standing(&world, 1, BrokerServiceKind::Served);
-    assert_eq!((it.unready.as_slice(), world.registered(1)), ([].as_slice(), Some((false, true))));
-    let shown: Vec<_> = it.warnings.iter().map(ToString::to_string).collect();
-    assert!(shown.iter().any(|it| it.contains("DUPLICATE_BROKER_REGISTRATION")), "{shown:?}");
+    let broker = standing(&world, 1, BrokerServiceKind::Served);
+    assert_eq!((broker.unready.as_slice(), world.registered(1)), ([].as_slice(), Some((false, true))));
+    let shown: Vec<_> = broker.warnings.iter().map(ToString::to_string).collect();
+    assert!(shown.iter().any(|warning| warning.contains("DUPLICATE_BROKER_REGISTRATION")), "{shown:?}");
 }
 
 /// S48, S50: what finalization waits for.

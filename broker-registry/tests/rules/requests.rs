@@ -217,7 +217,7 @@ fn each_rule_refuses_with_kafkas_error() {
     ];
     for (name, request, change, expected) in table {
         let refusal = asked(request, change);
-        assert_eq!(refusal.as_ref().map(|it| (it.clone(), it.error().code())), expected, "{name}");
+        assert_eq!(refusal.as_ref().map(|refusal| (refusal.clone(), refusal.error().code())), expected, "{name}");
     }
 }
 
@@ -338,7 +338,7 @@ fn an_unauthorized_caller_is_shown_beside_a_brokers_troubles_and_causes_none() {
                 }
                 world.settle();
                 let unready = assess(&world.view(), &[].into(), BrokerServiceKind::Served).brokers.into_iter();
-                (world.image.position(), unready.flat_map(|it| it.unready).collect::<Vec<_>>())
+                (world.image.position(), unready.flat_map(|broker| broker.unready).collect::<Vec<_>>())
             });
             let hint = (!quiet.1.is_empty()).then(|| UnreadyReason::Unauthorized { principal: "User:mallory".into() });
             shown += usize::from(hint.is_some());

@@ -306,7 +306,7 @@ fn overruling_needs_the_operators_word_until_it_is_finished_and_another_controll
     let ExpectedContent::Log(extent) = log() else { panic!("a log") };
     let word = ExpectedContent::LogOverruling(extent);
     let unfinished =
-        |id, epoch| written_by(id, epoch, None).map(|it| ObservedMarker { sync: SyncState::Overruling, ..it });
+        |id, epoch| written_by(id, epoch, None).map(|marker| ObservedMarker { sync: SyncState::Overruling, ..marker });
     let governed = Some(ObservedMarker { epoch_zk_version: Some(ZkVersion(8)), ..marker(Some(150)) });
     for (what, marker, expected, overrules) in [
         ("another controller was active", governed, &word, Ok(true)),

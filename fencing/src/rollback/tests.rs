@@ -156,7 +156,10 @@ fn a_deleted_controller_is_no_obstacle() {
 
 #[test]
 fn what_is_half_written_is_finished_first() {
-    let half = with_marker(|marker| (marker.batch_end, marker.next_op) = (Some(Offset(180)), 3));
+    let half = with_marker(|marker| {
+        marker.batch_end = Some(Offset(180));
+        marker.next_op = 3;
+    });
     let syncing = with_marker(|marker| marker.sync = SyncState::Running);
     for zk in [&half, &syncing] {
         assert_eq!(brief(zk, &migrating()), (RollbackStartState::Migrating, Some(8), "both", true));
@@ -170,7 +173,10 @@ fn what_is_half_written_is_finished_first() {
 
 #[test]
 fn before_the_copy_nothing_was_written_that_must_be_finished() {
-    let zk = with_marker(|marker| (marker.position, marker.sync) = (Position::START, SyncState::Running));
+    let zk = with_marker(|marker| {
+        marker.position = Position::START;
+        marker.sync = SyncState::Running;
+    });
     // After that the first sync may have written something, and it does not move the position until it ends.
     assert_eq!(brief(&zk, &migrating()), (RollbackStartState::Migrating, Some(8), "both", true));
     for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
@@ -211,7 +217,10 @@ fn a_controller_that_is_not_ours_is_left_alone() {
     // It is one of ours, but from a later state of this same log.
     let newer = with(|zk| zk.facts.controller = Some(controller(3001, Some(6))));
     assert_eq!(kind(&newer, &migrating()), ErrorKind::Corrupt);
-    let newer = with(|zk| (zk.facts.controller, zk.facts.marker) = (Some(controller(3000, Some(6))), None));
+    let newer = with(|zk| {
+        zk.facts.controller = Some(controller(3000, Some(6)));
+        zk.facts.marker = None;
+    });
     assert_eq!(kind(&newer, &migrating()), ErrorKind::Invalid);
 }
 
@@ -223,14 +232,20 @@ fn a_controller_without_its_marker_goes_too() {
     assert!(brief(&zk, &migrating()).3, "it is unknown how far ZooKeeper was written");
     let pre = log(ZkMigrationState::PreMigration);
     assert_eq!(brief(&zk, &pre), (RollbackStartState::ControllerLeft, Some(8), "controller", false));
-    let zk = with(|zk| (zk.facts.marker, zk.facts.controller_epoch) = (None, None));
+    let zk = with(|zk| {
+        zk.facts.marker = None;
+        zk.facts.controller_epoch = None;
+    });
     assert_matches!(decide(&zk, &pre), Err(RollbackRefusal::NoControllerEpoch { .. }));
 }
 
 #[test]
 fn what_is_given_back_stays_so() {
     for holder in [None, Some(controller(1, None))] {
-        let zk = with(|zk| (zk.facts.marker, zk.facts.controller) = (None, holder));
+        let zk = with(|zk| {
+            zk.facts.marker = None;
+            zk.facts.controller = holder;
+        });
         assert_eq!(brief(&zk, &migrating()), (RollbackStartState::RolledBack, None, "nothing", false));
         for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
             assert_eq!(brief(&zk, &log(state)), (RollbackStartState::NothingTaken, None, "nothing", false), "{state}");
@@ -291,7 +306,10 @@ fn a_broker_that_holds_the_role_without_an_election_is_refused() {
 
 #[test]
 fn a_missing_epoch_is_named_with_the_number_to_restore() {
-    let zk = with(|zk| (zk.facts.controller_epoch, zk.partition_epoch_max) = (None, Some(ZkControllerEpoch(12))));
+    let zk = with(|zk| {
+        zk.facts.controller_epoch = None;
+        zk.partition_epoch_max = Some(ZkControllerEpoch(12));
+    });
     let refusal = decide(&zk, &migrating()).unwrap_err();
     assert!(refusal.to_string().contains("above 12"), "{refusal}");
 }
@@ -328,7 +346,10 @@ fn kafkas_own_controllers_are_taken_back_by_who_is_registered() {
             (RollbackStartState::RoleHeld, Some(8), true),
         ),
     ] {
-        let zk = with(|zk| (zk.facts.marker, zk.facts.controller) = (marker(last), holder));
+        let zk = with(|zk| {
+            zk.facts.marker = marker(last);
+            zk.facts.controller = holder;
+        });
         let voters = [3000, 3001].map(NodeId).into();
         let decided = decide_rollback(&zk.facts, zk.partition_epoch_max, &log(state), &kafkas, &voters).unwrap();
         let raised = decided.raise.map(|raise| raise.raised.0);

@@ -169,7 +169,7 @@ mod tests {
             'r' => VersionedRecord::new(RemoveUserScramCredentialRecord::default(), 0),
             _ => record(1),
         };
-        let letter = |it: &VersionedRecord| match it.record {
+        let letter = |versioned: &VersionedRecord| match versioned.record {
             MetadataRecord::BeginTransaction(_) => '(',
             MetadataRecord::EndTransaction(_) => ')',
             MetadataRecord::UserScramCredential(_) => 's',

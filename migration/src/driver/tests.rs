@@ -570,7 +570,11 @@ fn an_interrupted_copy_goes_on_without_a_look_at_the_brokers_but_not_without_the
         step(&mut driver, gained(2));
         assert_eq!(step(&mut driver, facts(LogFinding::Pre, marker)), expected, "{what}");
         assert_eq!(driver.holds_role, marker == Unwritten, "{what}");
-        assert_eq!(reason_of(&driver).is_some_and(|it| it.contains("is ordered")), expected.len() == 2, "{what}");
+        assert_eq!(
+            reason_of(&driver).is_some_and(|reason| reason.contains("is ordered")),
+            expected.len() == 2,
+            "{what}"
+        );
     }
 }
 

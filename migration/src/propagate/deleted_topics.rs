@@ -495,7 +495,7 @@ mod tests {
     }
 
     fn list(names: &[&str]) -> BTreeSet<String> {
-        names.iter().map(|it| (*it).to_owned()).collect()
+        names.iter().map(|name| (*name).to_owned()).collect()
     }
 
     fn list_due(deleted: &DeletedTopics) -> Vec<i32> {

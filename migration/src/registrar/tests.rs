@@ -221,7 +221,7 @@ impl Cluster {
 }
 
 fn serves(registration: Option<&BrokerRegistration>) -> bool {
-    registration.is_some_and(|it| !it.fenced)
+    registration.is_some_and(|broker| !broker.fenced)
 }
 
 /// The broker has its own epoch, and nothing was written twice.
@@ -240,9 +240,12 @@ async fn brokers_come_restart_and_go() {
     let second = cluster.until(2, serves).await.unwrap();
     assert!(second.is_migrating_zk_broker && second.incarnation_id == watched_incarnation(6));
     cluster.goes(1);
-    cluster.until(1, |it| it.is_some_and(|it| it.fenced)).await;
+    cluster.until(1, |registration| registration.is_some_and(|broker| broker.fenced)).await;
     cluster.comes(2, 7);
-    let again = cluster.until(2, |it| it.is_some_and(|it| it.incarnation_id == watched_incarnation(7))).await.unwrap();
+    let again = cluster
+        .until(2, |registration| registration.is_some_and(|broker| broker.incarnation_id == watched_incarnation(7)))
+        .await
+        .unwrap();
     assert!(again.epoch > second.epoch);
     for (epoch, own) in cluster.registered_as(2).await {
         assert_eq!(epoch, own);
@@ -267,11 +270,13 @@ async fn registrations_pass_while_the_copys_transaction_is_open() {
     cluster.comes(2, 6);
     cluster.goes(1);
     cluster.until(2, serves).await;
-    cluster.until(1, |it| it.is_some_and(|it| it.fenced)).await;
+    cluster.until(1, |registration| registration.is_some_and(|broker| broker.fenced)).await;
     assert!(cluster.log.image().topics().is_empty(), "nothing of the transaction shows before its end");
     cluster.log.append(within(TransactionPart::In, vec![topic(2)])).await.unwrap();
     cluster.comes(1, 7);
-    cluster.until(1, |it| serves(it) && it.is_some_and(|it| it.epoch > first.epoch)).await;
+    cluster
+        .until(1, |registration| serves(registration) && registration.is_some_and(|broker| broker.epoch > first.epoch))
+        .await;
     let end = vec![
         VersionedRecord::new(ZkMigrationState::Migration.to_record(), 0),
         VersionedRecord::new(EndTransactionRecord::default(), 0),
@@ -283,7 +288,7 @@ async fn registrations_pass_while_the_copys_transaction_is_open() {
     assert_registered_once(&cluster, 2).await;
     // And it goes on behind it.
     cluster.goes(2);
-    cluster.until(2, |it| it.is_some_and(|it| it.fenced)).await;
+    cluster.until(2, |registration| registration.is_some_and(|broker| broker.fenced)).await;
 }
 
 /// Registrations are there before the copy, and the log still counts as empty.
@@ -411,7 +416,10 @@ async fn a_broker_that_asks_is_registered_by_its_own_word() {
         cluster.sessions.send_modify(|sessions| fed(sessions, around));
     };
     feed(&mut |sessions, around| sessions.register(request.clone(), around).unwrap());
-    let own = cluster.until(1, |it| it.is_some_and(|it| it.incarnation_id == incarnation_id)).await.unwrap();
+    let own = cluster
+        .until(1, |registration| registration.is_some_and(|broker| broker.incarnation_id == incarnation_id))
+        .await
+        .unwrap();
     assert!(own.fenced);
     let heartbeat = broker_registry::BrokerHeartbeat {
         epoch: own.epoch,
@@ -422,7 +430,7 @@ async fn a_broker_that_asks_is_registered_by_its_own_word() {
     feed(&mut |sessions, around| assert_eq!(sessions.handle_heartbeat(NodeId(1), heartbeat, around), Ok(None)));
     cluster.until(1, serves).await;
     feed(&mut |sessions, _| sessions.expire(NodeId(1)));
-    cluster.until(1, |it| it.is_some_and(|it| it.fenced)).await;
+    cluster.until(1, |registration| registration.is_some_and(|broker| broker.fenced)).await;
 }
 
 /// Inputs without a sender never change, and cause no work.

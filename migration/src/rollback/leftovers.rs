@@ -188,7 +188,7 @@ mod tests {
     }
 
     fn to_set(names: &[&str]) -> BTreeSet<String> {
-        names.iter().map(|it| (*it).to_owned()).collect()
+        names.iter().map(|name| (*name).to_owned()).collect()
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
         let running = Some((true, false));
         let down = Some((true, true));
         let listed = |names: &[&str], has_offline_directory| {
-            let partitions = names.iter().map(|it| ((*it).to_owned(), [0].into())).collect();
+            let partitions = names.iter().map(|name| ((*name).to_owned(), [0].into())).collect();
             Some(Ok(HostedTopics { partitions, has_offline_directory }))
         };
         let all = Some(&["a", "again", "b"][..]);
@@ -218,9 +218,9 @@ mod tests {
             ("it has died in KRaft mode", Some((false, true)), None, false, all),
         ] {
             let deletions = DeletionSummary { names: to_set(&["a", "b", "again"]), has_gap, ..Default::default() };
-            let inventories = hosted.into_iter().map(|it| (NodeId(1), it)).collect();
+            let inventories = hosted.into_iter().map(|inventory| (NodeId(1), inventory)).collect();
             let found = list_leftovers(&deletions, &build_image(registration), &inventories);
-            assert_eq!(found, expected.into_iter().map(|it| (NodeId(1), to_set(it))).collect(), "{what}");
+            assert_eq!(found, expected.into_iter().map(|names| (NodeId(1), to_set(names))).collect(), "{what}");
         }
     }
 

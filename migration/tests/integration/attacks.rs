@@ -152,7 +152,7 @@ async fn unreadable_voters_keep_a_migration_from_starting_but_not_from_going_on(
     cluster.calls.voters_failing.store(usize::MAX, Ordering::SeqCst);
     let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    let status = reach(&handle, |status| status.waiting.as_ref().is_some_and(|it| it.next_attempt.is_some())).await;
+    let status = reach(&handle, |status| status.waiting.as_ref().is_some_and(|wait| wait.next_attempt.is_some())).await;
     assert_eq!(
         (status.state, status.decision),
         (DriverState::WaitForControllerQuorum, Some(DriverDecision::WaitForControllers))
@@ -335,7 +335,7 @@ async fn a_comparison_of_nothing_does_not_let_the_migration_be_finalized() {
 async fn a_store_that_returns_no_records_for_the_copy_is_not_emptied() {
     // Without producer ids, because a sync would stop at those.
     let mut records = ChangeWorkload::new(7).draw_changes(&MetadataImage::empty(), 100).concat();
-    records.retain(|it| !matches!(it.record, MetadataRecord::ProducerIds(_)));
+    records.retain(|versioned| !matches!(versioned.record, MetadataRecord::ProducerIds(_)));
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     delta.replay_all(&records).unwrap();
     let content = delta.apply(Position::START, TimestampMs(0));

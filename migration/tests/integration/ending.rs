@@ -33,7 +33,8 @@ async fn a_migration_starts_only_once_every_controller_has_the_flag() {
         );
         let waiting = status.waiting.expect("it waits");
         assert!(waiting.reason.contains("controller 3002"), "{}", waiting.reason);
-        let next = reach(&handle, |status| status.waiting.as_ref().is_some_and(|it| it.next_attempt.is_some())).await;
+        let next =
+            reach(&handle, |status| status.waiting.as_ref().is_some_and(|wait| wait.next_attempt.is_some())).await;
         assert!(next.waiting.is_some_and(|now| now.since == waiting.since), "since the first reason");
         assert_eq!(cluster.calls.count("claim"), 0);
         end(handle, task).await;
@@ -247,7 +248,7 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     assert!(blockers.contains(&FinalizationBlocker::AliveInZooKeeper(NodeId(4))), "{blockers:?}");
     // Other controllers may keep the flag: the operator's request is enough.
     assert!(!blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::Controller(_))), "{blockers:?}");
-    assert!(blockers.iter().any(|it| matches!(it, FinalizationBlocker::NotMigrated { .. })), "{blockers:?}");
+    assert!(blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::NotMigrated { .. })), "{blockers:?}");
 
     // The guard on brokers can be overruled, the one on divergence can't.
     cluster.voters.send_replace([voter(3000, Some(true))].into());

@@ -53,6 +53,6 @@ async fn the_example_finalizes_a_migration_out_of_the_file() {
     assert_eq!(image.zk_migration_state(), ZkMigrationState::PostMigration);
     let mut records = Vec::new();
     harness.open().load(&mut records).await.unwrap();
-    let topics = records.iter().filter(|it| matches!(it.record, MetadataRecord::Topic(_))).count();
+    let topics = records.iter().filter(|versioned| matches!(versioned.record, MetadataRecord::Topic(_))).count();
     assert!(topics > 0 && topics == image.topics().len(), "{topics} topics in the file");
 }

@@ -54,7 +54,7 @@ async fn leads(cluster: &Cluster, handle: &MigrationHandle) {
         .handle_broker_heartbeat(BROKER, heartbeat(cluster, registered(cluster).epoch))
         .expect("its epoch is the log's");
     let log = cluster.log.clone();
-    reach(handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|it| !it.fenced)).await;
+    reach(handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|broker| !broker.fenced)).await;
 }
 
 /// Another controller leads for a while, and writes these records about the broker.
@@ -103,7 +103,7 @@ async fn a_session_that_ended_in_an_earlier_leadership_says_nothing_now() {
     leads(&cluster, &handle).await;
     handle.note_session_ended(BROKER);
     let log = cluster.log.clone();
-    reach(&handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|it| it.fenced)).await;
+    reach(&handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|broker| broker.fenced)).await;
     assert!(handle.ended_broker_runs(&cluster.log.image()).contains(&BROKER));
     another_leads(&cluster, &handle, |now, _| {
         let unfences = -1;
@@ -137,7 +137,7 @@ async fn a_follower_keeps_no_sessions() {
     reach(&handle, |status| status.leadership.is_none()).await;
     let beat = handle.handle_broker_heartbeat(BROKER, heartbeat(&cluster, registered(&cluster).epoch));
     assert_eq!(beat, Err(ResponseError::NotController));
-    assert_eq!(handle.register_broker(asks(2)).map_err(|it| it.error()), Err(ResponseError::NotController));
+    assert_eq!(handle.register_broker(asks(2)).map_err(|refusal| refusal.error()), Err(ResponseError::NotController));
     end(handle, task).await;
 }
 

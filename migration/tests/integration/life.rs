@@ -111,7 +111,8 @@ async fn whatever_happens_at_whichever_call_the_migration_ends_in_step() {
             cluster.in_step(&handle).await;
             let batches = cluster.log.read(Offset::ZERO, usize::MAX).await.expect("the log is read");
             let records = batches.iter().flat_map(|batch| batch.records.iter());
-            let copies = records.filter(|it| it.record == ZkMigrationState::Migration.to_record().into()).count();
+            let copies =
+                records.filter(|versioned| versioned.record == ZkMigrationState::Migration.to_record().into()).count();
             assert_eq!(copies, 1, "{interruption:?} at call {number}, {interrupted:?}");
             end(handle, task).await;
         }
@@ -154,21 +155,25 @@ async fn batches_that_zookeeper_did_not_answer_are_written_after_a_new_claim() {
 /// once.
 async fn is_one_transaction(cluster: &Cluster) {
     let batches = cluster.log.read(Offset::ZERO, usize::MAX).await.expect("the log is read");
-    let records: Vec<_> = batches.iter().flat_map(|batch| batch.records.iter()).map(|it| &it.record).collect();
+    let records: Vec<_> =
+        batches.iter().flat_map(|batch| batch.records.iter()).map(|versioned| &versioned.record).collect();
     let places = |wanted: fn(&MetadataRecord) -> bool| -> Vec<usize> {
         records.iter().enumerate().filter(|(_, record)| wanted(record)).map(|(at, _)| at).collect()
     };
     let marks = places(|record| *record == ZkMigrationState::Migration.to_record().into());
     let [mark] = marks.as_slice() else { panic!("{} marks", marks.len()) };
-    let begin = places(|it| matches!(it, MetadataRecord::BeginTransaction(_))).into_iter().rfind(|at| at < mark);
-    let end = places(|it| matches!(it, MetadataRecord::EndTransaction(_))).into_iter().find(|at| at > mark);
+    let begin =
+        places(|record| matches!(record, MetadataRecord::BeginTransaction(_))).into_iter().rfind(|at| at < mark);
+    let end = places(|record| matches!(record, MetadataRecord::EndTransaction(_))).into_iter().find(|at| at > mark);
     let begin = begin.expect("a Begin before the mark");
     let end = end.expect("an End behind it");
     let topics = places(|record| matches!(record, MetadataRecord::Topic(_)));
     assert_eq!(topics.len(), zookeeper_content().topics().len(), "every topic once");
     assert!(topics.iter().all(|at| (begin..end).contains(at)), "{begin} {topics:?} {end}");
     assert!(
-        places(|it| matches!(it, MetadataRecord::BeginTransaction(_))).iter().all(|at| !(begin + 1..end).contains(at))
+        places(|record| matches!(record, MetadataRecord::BeginTransaction(_)))
+            .iter()
+            .all(|at| !(begin + 1..end).contains(at))
     );
 }
 
@@ -228,7 +233,8 @@ async fn a_leader_elected_while_zookeeper_is_away_goes_on_once_it_is_back() {
         cluster.log.resign();
         reach(&handle, |status| status.state == DriverState::Inactive).await;
         let epoch = cluster.log.elect(CONTROLLER).epoch;
-        let elected = |status: &migration::MigrationStatus| status.leadership.is_some_and(|it| it.epoch == epoch);
+        let elected =
+            |status: &migration::MigrationStatus| status.leadership.is_some_and(|leadership| leadership.epoch == epoch);
         let status = reach(&handle, |status| elected(status) && status.attempt >= 4).await;
         assert_eq!((status.blocked_by, status.claimed), (Some(ErrorKind::Unavailable), None));
     }
@@ -339,7 +345,8 @@ async fn brokers_that_come_during_an_outage_hold_the_claim_back() {
     cluster.watch_reports(Err(ErrorKind::Unavailable));
     reach(&handle, |status| status.reason.as_ref().is_some_and(|reason| reason.contains("the watch failed"))).await;
     cluster.watch_reports(broker(1));
-    let status = reach(&handle, |status| status.reason.as_ref().is_some_and(|it| it.contains("broker 1"))).await;
+    let status =
+        reach(&handle, |status| status.reason.as_ref().is_some_and(|reason| reason.contains("broker 1"))).await;
     assert_eq!((status.state, status.claimed), (DriverState::WaitForBrokers, None));
     assert_eq!(cluster.calls.count("claim"), 1, "only the one before the outage");
     cluster.watch_reports(Ok(BTreeMap::new()));
@@ -487,14 +494,20 @@ async fn a_broker_in_zookeeper_is_in_the_log_while_it_is_there_and_fenced_when_i
     let registered = |fenced| {
         let log = cluster.log.clone();
         move |_: &migration::MigrationStatus| {
-            log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.is_migrating_zk_broker && it.fenced == fenced)
+            log.image()
+                .cluster()
+                .broker(NodeId(4))
+                .is_some_and(|broker| broker.is_migrating_zk_broker && broker.fenced == fenced)
         }
     };
     reach(&handle, registered(false)).await;
     cluster.in_step(&handle).await;
     let status = handle.watch().borrow().clone();
     let standing = status.assessment.expect("who is there is known").brokers;
-    assert!(standing.iter().any(|it| it.facts.id == NodeId(4) && it.facts.registered.is_some()), "{standing:?}");
+    assert!(
+        standing.iter().any(|broker| broker.facts.id == NodeId(4) && broker.facts.registered.is_some()),
+        "{standing:?}"
+    );
     cluster.watch_reports(Ok(BTreeMap::new()));
     reach(&handle, registered(true)).await;
     // Brokers are registered even while ZooKeeper is unavailable.
@@ -554,7 +567,7 @@ async fn come_and_go_without_zookeeper(failing: usize, surveying: bool) {
     let registered = |fenced| {
         let log = cluster.log.clone();
         move |_: &migration::MigrationStatus| {
-            log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.fenced == fenced)
+            log.image().cluster().broker(NodeId(4)).is_some_and(|broker| broker.fenced == fenced)
         }
     };
     reach(&handle, |status| status.leadership.is_some()).await;
@@ -844,7 +857,7 @@ async fn where_brokers_are_served_each_must_ask_to_be_registered_before_anything
 
     let mut request = RegistrationRequest { cluster_id: "another".into(), ..asks(4) };
     assert_eq!(
-        handle.register_broker(request.clone()).map_err(|it| it.error()),
+        handle.register_broker(request.clone()).map_err(|refusal| refusal.error()),
         Err(ResponseError::InconsistentClusterId)
     );
     request.cluster_id = "cluster".into();
@@ -861,10 +874,10 @@ async fn where_brokers_are_served_each_must_ask_to_be_registered_before_anything
     };
     handle.handle_broker_heartbeat(NodeId(4), heartbeat).expect("its epoch is the log's");
     let log = cluster.log.clone();
-    reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|it| !it.fenced)).await;
+    reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|broker| !broker.fenced)).await;
     handle.note_session_ended(NodeId(4));
     let log = cluster.log.clone();
-    reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.fenced)).await;
+    reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|broker| broker.fenced)).await;
     end(handle, task).await;
 }
 

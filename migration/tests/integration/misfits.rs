@@ -69,9 +69,10 @@ fn asks(id: i32) -> RegistrationRequest {
 /// Registers a broker that fits, and sends its heartbeat. Returns its epoch.
 async fn joins(cluster: &Cluster, handle: &MigrationHandle, id: i32) -> BrokerEpoch {
     handle.register_broker(asks(id)).expect("it fits");
-    let (log, registered) = (cluster.log.clone(), move |log: &metadata_core::contract::MemLog| {
-        log.image().cluster().broker(NodeId(id)).map(|it| (it.epoch, it.fenced))
-    });
+    let log = cluster.log.clone();
+    let registered = move |log: &metadata_core::contract::MemLog| {
+        log.image().cluster().broker(NodeId(id)).map(|broker| (broker.epoch, broker.fenced))
+    };
     reach(handle, move |_| registered(&log).is_some()).await;
     let (epoch, _) = registered(&cluster.log).expect("it is registered");
     let metadata_offset = cluster.log.image().position().end_offset;
@@ -101,7 +102,7 @@ async fn an_unfit_broker_that_joins_late_leads_nothing_stops_nothing_and_is_name
 
     let named = |status: &migration::MigrationStatus, id: i32| {
         let brokers = status.assessment.iter().flat_map(|assessment| &assessment.brokers);
-        let standing = brokers.filter(|it| it.facts.id == NodeId(id)).flat_map(|it| &it.unready);
+        let standing = brokers.filter(|broker| broker.facts.id == NodeId(id)).flat_map(|broker| &broker.unready);
         standing.map(ToString::to_string).collect::<Vec<_>>().join("; ")
     };
     let status = reach(&handle, move |status| !named(status, 14).is_empty()).await;

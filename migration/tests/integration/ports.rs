@@ -438,7 +438,7 @@ impl SharedSettings for WritingBrokers {
     async fn restore_configs(&mut self, _: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
         self.calls.pass("restore_configs").await;
         if !take(&self.calls.restores_lost) {
-            self.calls.emptied.lock().retain(|topic| empty.iter().all(|it| it.topic != *topic));
+            self.calls.emptied.lock().retain(|topic| empty.iter().all(|config| config.topic != *topic));
         }
         Ok(())
     }

@@ -186,7 +186,7 @@ async fn a_copy_is_kept_before_the_write_and_the_log_is_sealed_after_it() {
         // A second run finds nothing to write.
         let again = roll_back(&ports(&script), None, options()).await.unwrap();
         assert_eq!((again.wrote, again.plan.start_state), (false, RollbackStartState::NothingTaken), "{answers:?}");
-        assert_eq!(script.told().iter().filter(|it| **it == "write").count(), answers.len());
+        assert_eq!(script.told().iter().filter(|call| **call == "write").count(), answers.len());
     }
 }
 
@@ -288,7 +288,7 @@ async fn without_a_controller_no_broker_is_trusted_to_have_deleted_its_replica()
             ),
             VersionedRecord::new(ZkMigrationState::Migration.to_record(), 0),
         ];
-        copy.extend(registered.map(|it| VersionedRecord::new(RegisterBrokerRecord { broker_id, ..it }, 2)));
+        copy.extend(registered.map(|record| VersionedRecord::new(RegisterBrokerRecord { broker_id, ..record }, 2)));
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
         for records in [copy, vec![VersionedRecord::new(RemoveTopicRecord { topic_id, ..Default::default() }, 0)]] {
@@ -298,7 +298,8 @@ async fn without_a_controller_no_broker_is_trusted_to_have_deleted_its_replica()
         let script = Script::new(&[Answer::Done], 0);
         let ports = RollbackPorts { log: Arc::new(log), ..ports(&script) };
         let result = roll_back(&ports, None, RollbackOptions { despite_brokers, ..options() }).await;
-        let count = |it: &RollbackObjections| (it.leftover_replicas.len(), it.silent_brokers.len());
+        let count =
+            |objections: &RollbackObjections| (objections.leftover_replicas.len(), objections.silent_brokers.len());
         let found = result.map(|done| done.leftover_replicas.len()).map_err(|error| count(&read_objections(&error)));
         assert_eq!(found, expected, "{what}");
         // An earlier call was interrupted before its write, or after its seal.
@@ -393,7 +394,7 @@ async fn a_log_that_grew_during_the_look_is_not_one_that_is_behind() {
         let ports = RollbackPorts { log: Arc::new(log.clone()), ..ports(&script) };
         let result = roll_back(&ports, None, options()).await;
         assert_eq!(
-            result.as_ref().map(|it| it.wrote).map_err(Error::kind),
+            result.as_ref().map(|report| report.wrote).map_err(Error::kind),
             if done { Ok(true) } else { Err(ErrorKind::Corrupt) }
         );
         assert_eq!(script.told().contains(&"write"), done, "growing {growing}, {ahead} times ahead");
@@ -401,5 +402,5 @@ async fn a_log_that_grew_during_the_look_is_not_one_that_is_behind() {
 }
 
 fn read_objections(error: &Error) -> RollbackObjections {
-    std::error::Error::source(error).and_then(|it| it.downcast_ref()).cloned().unwrap_or_default()
+    std::error::Error::source(error).and_then(|source| source.downcast_ref()).cloned().unwrap_or_default()
 }

@@ -17,13 +17,15 @@ use crate::ports::shared;
 async fn load_metadata(store: &MemStore) -> Vec<VersionedRecord> {
     let mut records = Vec::new();
     store.load(&mut records).await.expect("the store is in memory");
-    records.retain(|it| !matches!(it.record, MetadataRecord::FeatureLevel(_) | MetadataRecord::ZkMigrationState(_)));
+    records.retain(|versioned| {
+        !matches!(versioned.record, MetadataRecord::FeatureLevel(_) | MetadataRecord::ZkMigrationState(_))
+    });
     records
 }
 
 /// Waits until the migration is blocked, and returns why. Nothing may have been written by then.
 async fn wait_until_blocked(cluster: &Cluster, handle: &MigrationHandle) -> String {
-    let status = reach(handle, |it| matches!(it.state, DriverState::Blocked | DriverState::DualWrite)).await;
+    let status = reach(handle, |status| matches!(status.state, DriverState::Blocked | DriverState::DualWrite)).await;
     assert_eq!(status.state, DriverState::Blocked);
     assert_eq!(cluster.calls.count("full_sync"), 0);
     assert_eq!(status.log_state, ZkMigrationState::PreMigration);

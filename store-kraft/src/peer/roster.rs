@@ -479,15 +479,19 @@ mod tests {
         let cases: [(&str, Change, Option<&str>); 11] = [
             ("a member", |_| {}, None),
             ("again", |_| {}, None),
-            ("a newer program that speaks our version too", |it| it.from.versions.highest = 9, None),
-            ("of another cluster", |it| it.from.cluster_id = "d".into(), Some("cluster")),
-            ("of another log", |it| it.from.log_id = Some([5; 16]), Some("of another log")),
-            ("of no log yet", |it| it.from.log_id = None, None),
-            ("looks for another", |it| it.to = 3, Some("this is controller 1, not controller 3")),
-            ("with our own id", |it| it.from.node_id = 1, Some("id 1")),
-            ("no member", |it| it.from.node_id = 7, Some("not a member")),
-            ("with another directory", |it| it.from.directory_id = Some([9; 16]), Some("data directory")),
-            ("too new", |it| it.from.versions = ProtocolRange { lowest: 2, highest: 9 }, Some("the other one 2 to 9")),
+            ("a newer program that speaks our version too", |hello| hello.from.versions.highest = 9, None),
+            ("of another cluster", |hello| hello.from.cluster_id = "d".into(), Some("cluster")),
+            ("of another log", |hello| hello.from.log_id = Some([5; 16]), Some("of another log")),
+            ("of no log yet", |hello| hello.from.log_id = None, None),
+            ("looks for another", |hello| hello.to = 3, Some("this is controller 1, not controller 3")),
+            ("with our own id", |hello| hello.from.node_id = 1, Some("id 1")),
+            ("no member", |hello| hello.from.node_id = 7, Some("not a member")),
+            ("with another directory", |hello| hello.from.directory_id = Some([9; 16]), Some("data directory")),
+            (
+                "too new",
+                |hello| hello.from.versions = ProtocolRange { lowest: 2, highest: 9 },
+                Some("the other one 2 to 9"),
+            ),
         ];
         for (name, change, refused) in cases {
             let mut hello = hello(&two);
@@ -495,7 +499,7 @@ mod tests {
             let judged = one.check_caller(&hello).await.map_err(|refusal| refusal.to_string());
             match refused {
                 None => assert_eq!(judged, Ok(()), "{name}"),
-                Some(part) => assert!(judged.as_ref().is_err_and(|it| it.contains(part)), "{name}: {judged:?}"),
+                Some(part) => assert!(judged.as_ref().is_err_and(|reason| reason.contains(part)), "{name}: {judged:?}"),
             }
         }
     }

@@ -438,12 +438,12 @@ mod tests {
         writer.multi(paths.map(create).into()).await.unwrap();
         let claims = tokio::spawn(async move {
             for epoch in 1..=2000 {
-                writer.multi(paths.map(|it| ZkOp::set_data(it, epoch.to_string(), None)).into()).await.unwrap();
+                writer.multi(paths.map(|path| ZkOp::set_data(path, epoch.to_string(), None)).into()).await.unwrap();
             }
         });
         while !claims.is_finished() {
             let found = read_claim_znodes(&reader).await.unwrap_or_default();
-            assert!(found.values().all(|it| it.data == found[path::MIGRATION].data), "{found:?}");
+            assert!(found.values().all(|node| node.data == found[path::MIGRATION].data), "{found:?}");
         }
         claims.await.unwrap();
         assert_eq!(read_claim_znodes(&reader).await.unwrap().len(), 3);

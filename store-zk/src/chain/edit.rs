@@ -146,7 +146,7 @@ mod tests {
     /// Applies a change from one content to another to a third one. Returns the resulting text, or what happens
     /// instead.
     fn edited(path: &str, before: &str, after: &str, there: &str) -> String {
-        let some = |data: &str| Some(data.to_owned()).filter(|data| !data.is_empty());
+        let some = |data: &str| if data.is_empty() { None } else { Some(data.to_owned()) };
         let before = some(before);
         let after = some(after);
         let edit = ZnodeEdit::between(

@@ -88,7 +88,10 @@ mod tests {
                 isrs.add(&isr.iter().copied().map(NodeId).collect::<Vec<_>>(), *transaction);
             }
             let found = isrs.restarts(&registered, first_claim);
-            assert!(found.iter().filter(|it| it.shares_older_isr).map(|it| &it.id.0).eq(expected), "{what}: {found:?}");
+            assert!(
+                found.iter().filter(|restart| restart.shares_older_isr).map(|restart| &restart.id.0).eq(expected),
+                "{what}: {found:?}"
+            );
         }
     }
 }

@@ -75,9 +75,9 @@ async fn overrule(zookeeper: &FakeZooKeeper, store: &ZkStore, image: MetadataIma
 
 /// The leader, the leader epoch, the partition epoch and the ISR of `orders`.
 fn orders(image: &MetadataImage) -> (i32, i32, i32, Vec<i32>) {
-    let it = image.topics().partition(topic_id(1), PartitionId(0)).expect("the partition");
-    let isr = it.isr.iter().map(|id| id.0).collect();
-    (it.leader.unwrap_or(NodeId::NONE).0, it.leader_epoch.0, it.partition_epoch.0, isr)
+    let partition = image.topics().partition(topic_id(1), PartitionId(0)).expect("the partition");
+    let isr = partition.isr.iter().map(|id| id.0).collect();
+    (partition.leader.unwrap_or(NodeId::NONE).0, partition.leader_epoch.0, partition.partition_epoch.0, isr)
 }
 
 #[tokio::test(start_paused = true)]
@@ -276,7 +276,7 @@ async fn a_sync_does_not_dispute_what_it_has_imported_or_written_itself() {
         [(ZkOp::set_data(STATE, state(3, 4, "1,3"), None), 5), (create(&path::topic("new"), &new_topic), 1)]
     {
         let faults =
-            (0..5).flat_map(|at| [InjectedFault::DropRequest, InjectedFault::LoseReply].map(|it| Some((at, it))));
+            (0..5).flat_map(|at| [InjectedFault::DropRequest, InjectedFault::LoseReply].map(|fault| Some((at, fault))));
         for fault in faults.chain([None]) {
             let (zookeeper, store) = used().await;
             let base = governed(&store).await.0;
@@ -306,7 +306,7 @@ async fn if_the_loss_is_accepted_the_side_with_the_larger_isr_goes_on() {
         ("two of the same size", vec![2], 3, state(1, 4, "1"), (1, 5, vec![1])),
     ] {
         let (zookeeper, _) = used().await;
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.accepts_loss = true));
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|options| options.accepts_loss = true));
         let image = shrink_unseen(&governed(&store).await.0, &own_isr, &own_isr, changes);
         let image = overrule(&zookeeper, &store, image, vec![ZkOp::set_data(STATE, found, None)]).await;
         let (leader, leader_epoch, _, isr) = orders(&image);
@@ -362,7 +362,8 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
     let of_broker = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(3));
     for (name, accepts_loss) in [("new", false), ("new", true), ("t", false), ("t", true)] {
         let (zookeeper, _) = used().await;
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.accepts_loss = accepts_loss));
+        let store =
+            ZkStore::new(Arc::new(zookeeper.connector()), options_with(|options| options.accepts_loss = accepts_loss));
         let (base, mut writer) = governed(&store).await;
         let marker = zookeeper.node(path::MIGRATION).expect("the marker").data;
         let creation = batch(&base, topic(2, "new", 1));
@@ -389,7 +390,7 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
 #[tokio::test(start_paused = true)]
 async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_until_they_are_repaired() {
     let (zookeeper, _) = used().await;
-    let shared = options_with(|it| it.brokers_write = true);
+    let shared = options_with(|options| options.brokers_write = true);
     let store_with = |options| ZkStore::new(Arc::new(zookeeper.connector()), options);
     let store = store_with(shared.clone());
     let (before, mut writer) = governed(&store).await;
@@ -406,7 +407,7 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
     let image = change.after.clone();
     let log = ExpectedContent::Log(extent(&change.after));
     let mut last = None;
-    for (epoch, options) in [(2, shared), (3, options_with(|it| it.brokers_write = true))] {
+    for (epoch, options) in [(2, shared), (3, options_with(|options| options.brokers_write = true))] {
         let store = store_with(options);
         let claimed = store.claim(&leader(epoch), &log).await.expect("a claim");
         assert_eq!((claimed.next, store.is_restored()), (ClaimFollowUp::Resume, true), "epoch {epoch}");
@@ -420,7 +421,7 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
             []
         );
         let differences = store.compare(&image, 10).await.expect("a comparison").differences;
-        assert!(differences.iter().map(|it| &it.entity).eq(&paths), "{differences:?}");
+        assert!(differences.iter().map(|difference| &difference.entity).eq(&paths), "{differences:?}");
         last = Some((store, writer));
     }
     let (store, mut writer) = last.expect("two successors");

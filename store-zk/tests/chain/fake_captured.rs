@@ -45,7 +45,7 @@ fn zookeeper(text: &str) -> (ZkBackup, FakeZooKeeper, ZkStore) {
     }
     zookeeper.foreign(ops).expect("the captured znodes");
     let secret = Some(PasswordSecret::new(&tree.origin.password_encoder_secret));
-    let options = options_with(|it| it.secret = secret);
+    let options = options_with(|options| options.secret = secret);
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     (tree, zookeeper, store)
 }

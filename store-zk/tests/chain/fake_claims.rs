@@ -276,7 +276,7 @@ async fn a_clock_that_jumps_decides_nothing() {
         [|| TimestampMs(i64::MAX), || TimestampMs(0), || TimestampMs(-1), || TimestampMs(1_700_000_000_000)];
     let mut at = None;
     for (epoch, (now, batches)) in (1..).zip(clocks.into_iter().zip(story.batches.chunks(2))) {
-        let options = options_with(|it| it.now = now);
+        let options = options_with(|options| options.now = now);
         let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
         let mut writer = if at.is_none() {
             story.begin(&store, epoch).await

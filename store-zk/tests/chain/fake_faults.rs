@@ -287,8 +287,10 @@ async fn a_sync_that_would_delete_most_topics_is_refused_before_it_writes() {
     let (zookeeper, store) = cluster().await;
     let story = Story::new(9, 4);
     drop(story.begin(&store, 1).await);
-    let careful =
-        ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options_with(|it| it.deletions_share_max = 0.2));
+    let careful = ZkStore::new(
+        std::sync::Arc::new(zookeeper.connector()),
+        options_with(|options| options.deletions_share_max = 0.2),
+    );
     let mut many = MetadataDelta::new(&story.base);
     for index in 0..30 {
         let id = metadata_core::id::TopicId(Uuid::from_u64_pair(9, index));
@@ -318,7 +320,7 @@ async fn an_op_above_the_servers_limit_is_never_sent_and_the_chain_goes_on() {
     let zookeeper = FakeZooKeeper::new();
     make_cluster(&zookeeper.connector()).await;
     zookeeper.set_request_size_limit(LIMIT);
-    let options = options_with(|it| it.request_size_max = LIMIT);
+    let options = options_with(|options| options.request_size_max = LIMIT);
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     let story = Story::new(10, 0);
     let mut writer = story.begin(&store, 1).await;
@@ -389,7 +391,7 @@ async fn notifications_are_written_while_a_broker_is_there_and_only_then() {
 #[tokio::test(start_paused = true)]
 async fn notifications_are_removed_a_quarter_of_an_hour_after_they_were_made_and_not_before() {
     let (zookeeper, _) = cluster().await;
-    let options = options_with(|it| it.now = || TimestampMs(20 * 60 * 1000));
+    let options = options_with(|options| options.now = || TimestampMs(20 * 60 * 1000));
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     let story = Story::new(12, 8);
     let writer = story.begin(&store, 1).await;
@@ -423,7 +425,7 @@ async fn in_secure_mode_credentials_are_the_creators_alone_by_their_full_path() 
     let zookeeper = FakeZooKeeper::new();
     let connector = zookeeper.connector().with_digest("kafka", "a-password");
     make_cluster(&connector).await;
-    let store = ZkStore::new(std::sync::Arc::new(connector), options_with(|it| it.secure = true));
+    let store = ZkStore::new(std::sync::Arc::new(connector), options_with(|options| options.secure = true));
     let story = Story::new(13, 60);
     let mut writer = story.begin(&store, 1).await;
     story.tell(&mut *writer).await.expect("the story");
@@ -446,7 +448,7 @@ async fn in_secure_mode_credentials_are_the_creators_alone_by_their_full_path() 
 async fn after_a_sync_in_place_of_a_resumption_the_next_batch_is_written_from_its_first_op() {
     let story = Story::new(6, 60);
     let small = |zookeeper: &FakeZooKeeper| {
-        let options = options_with(|it| it.request_size_max = 6 << 10);
+        let options = options_with(|options| options.request_size_max = 6 << 10);
         ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options)
     };
     let mut within_a_batch = 0;
@@ -463,7 +465,7 @@ async fn after_a_sync_in_place_of_a_resumption_the_next_batch_is_written_from_it
         // A log has at least what ZooKeeper has of it.
         let written = claimed.batch_end.unwrap_or(claimed.position.end_offset);
         let middle =
-            story.batches[9..].iter().find(|it| it.end().end_offset >= written).expect("a batch").after.clone();
+            story.batches[9..].iter().find(|batch| batch.end().end_offset >= written).expect("a batch").after.clone();
         claimed.next = ClaimFollowUp::FullSync;
         claimed.batch_end = None;
         let mut writer = successor.open_writer(claimed).await.expect("the successor's writer");

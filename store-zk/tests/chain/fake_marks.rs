@@ -35,7 +35,7 @@ async fn where_deletions_are_forbidden_a_marked_topic_stays() {
         zookeeper.foreign(vec![create("/brokers/topics/marked", marked), create(mark, "")]).expect("the mark");
         let store = ZkStore::new(
             Arc::new(zookeeper.connector()),
-            crate::story::options_with(|it| it.delete_topics = delete_topics),
+            crate::story::options_with(|options| options.delete_topics = delete_topics),
         );
         let replicas = store.count_assigned_replicas().await.expect("the count");
         let topics = store.list_assigned_topics().await.expect("the topics");

@@ -29,7 +29,7 @@ fn counter(zookeeper: &FakeZooKeeper) -> i64 {
 async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost() {
     for (fault, number) in [(None, 1), (Some(InjectedFault::DropRequest), 1), (Some(InjectedFault::LoseReply), 3)] {
         let (zookeeper, _) = used().await;
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.brokers_write = true));
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|options| options.brokers_write = true));
         let (image, mut writer) = copied(&store).await;
         writer.full_sync(&image).await.expect("the sync");
         // The first multi is a barrier.
@@ -65,12 +65,13 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
         let relays =
             [("IN".to_owned(), ListenerEndpoint { host: "c".into(), port: 9092, security_protocol: 0 })].into();
         let registration = ControllerZnodeRegistration { relays, oldest_release: release.into() };
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.registration = registration));
+        let store =
+            ZkStore::new(Arc::new(zookeeper.connector()), options_with(|options| options.registration = registration));
         let story = Story::new(31, 10);
         let own = path::broker(leader(7).id);
         let mut writer = story.begin(&store, 7).await;
         story.tell(&mut *writer).await.expect("the story");
-        assert_eq!(zookeeper.node(&own).is_some_and(|it| it.stat.ephemeral_owner != 0), is_listed, "{release}");
+        assert_eq!(zookeeper.node(&own).is_some_and(|node| node.stat.ephemeral_owner != 0), is_listed, "{release}");
         // Its earlier session still has the entry.
         let _successor = store.claim(&leader(8), &story.log()).await.expect("a second claim");
         assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}");

@@ -14,7 +14,7 @@ use znodes::znode::password::PasswordSecret;
 use crate::story::{Story, leader, make_cluster, options_with};
 
 fn store(zookeeper: &FakeZooKeeper, secret: Option<&str>) -> ZkStore {
-    let options = options_with(|it| it.secret = secret.map(PasswordSecret::new));
+    let options = options_with(|options| options.secret = secret.map(PasswordSecret::new));
     ZkStore::new(Arc::new(zookeeper.connector()), options)
 }
 

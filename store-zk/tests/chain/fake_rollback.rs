@@ -285,7 +285,7 @@ async fn told_story() -> (FakeZooKeeper, ZkStore, Story, NodeId) {
 }
 
 fn named(plan: &RollbackPlan) -> Vec<NodeId> {
-    plan.restarts.iter().filter(|it| it.shares_older_isr).map(|it| it.id).collect()
+    plan.restarts.iter().filter(|restart| restart.shares_older_isr).map(|restart| restart.id).collect()
 }
 
 #[tokio::test]

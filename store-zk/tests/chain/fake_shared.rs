@@ -32,7 +32,7 @@ struct GovernedCluster {
 impl GovernedCluster {
     async fn new() -> Self {
         let (zookeeper, _) = used().await;
-        let options = options_with(|it| it.brokers_write = true);
+        let options = options_with(|options| options.brokers_write = true);
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
         let (image, mut writer) = copied(&store).await;
         let synced = writer.full_sync(&image).await.expect("the sync");
@@ -219,7 +219,7 @@ async fn a_right_that_is_revoked_and_granted_again_gets_another_id() {
     let mut ids = Vec::new();
     for entries in [ACL, r#"{"version":1,"acls":[]}"#, ACL] {
         governed.zookeeper.foreign(vec![set("/kafka-acl/Topic/t", entries)]).expect("the broker's write");
-        ids.extend(governed.taken_over().await.into_iter().filter_map(|it| match it.record {
+        ids.extend(governed.taken_over().await.into_iter().filter_map(|versioned| match versioned.record {
             MetadataRecord::AccessControlEntry(entry) => Some(entry.id),
             _ => None,
         }));
@@ -242,10 +242,10 @@ async fn emptied_configs_are_found_and_put_back_with_a_notification_whichever_re
     for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
         let mut governed = emptied().await;
         let notifications =
-            |it: &GovernedCluster| it.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
+            |cluster: &GovernedCluster| cluster.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
         let before = notifications(&governed);
         let mut empty = governed.find_empty_configs().await;
-        assert_eq!(empty.iter().map(|it| &*it.topic).collect::<Vec<_>>(), ["new"]);
+        assert_eq!(empty.iter().map(|config| &*config.topic).collect::<Vec<_>>(), ["new"]);
         if let Some(fault) = fault {
             governed.zookeeper.fail_multi(0, fault);
         }

@@ -81,7 +81,7 @@ async fn only_brokers_failed_disks_and_marks_for_deletion_are_watched() {
 async fn told(story: &Story) -> Vec<(String, bytes::Bytes, i32)> {
     let zookeeper = FakeZooKeeper::new();
     make_cluster(&zookeeper.connector()).await;
-    let options = options_with(|it| it.now = || metadata_core::id::TimestampMs(1));
+    let options = options_with(|options| options.now = || metadata_core::id::TimestampMs(1));
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     let mut writer = story.begin(&store, 1).await;
     story.tell(&mut *writer).await.expect("the story");

@@ -132,7 +132,7 @@ fn real_marks_are_renamed_under_access_lists_and_only_brokers_can_remove_them() 
         let (_server, root, identified) = start_secured_cluster().await;
         let broker = identified.connect().await.expect("a session with an identity");
         let create = |path: &str| ZkOp::create(path, "", ZkAcl::creator_all_world_read());
-        let store = ZkStore::new(Arc::new(identified), options_with(|it| it.secure = true));
+        let store = ZkStore::new(Arc::new(identified), options_with(|options| options.secure = true));
         // As brokers create them with `zookeeper.set.acl`.
         for parent in ["/admin", "/admin/delete_topics"] {
             broker.multi(vec![create(parent)]).await.expect("a parent");
@@ -161,7 +161,7 @@ fn real_marks_are_renamed_under_access_lists_and_only_brokers_can_remove_them() 
 fn real_secrets_are_the_brokers_alone_by_their_full_path() {
     run(async {
         let (_server, root, identified) = start_secured_cluster().await;
-        let store = ZkStore::new(Arc::new(identified.clone()), options_with(|it| it.secure = true));
+        let store = ZkStore::new(Arc::new(identified.clone()), options_with(|options| options.secure = true));
         let story = Story::new(92, 60);
         let mut writer = story.begin(&store, 1).await;
         story.tell(&mut *writer).await.expect("the story");
@@ -212,7 +212,7 @@ fn real_what_is_too_large_is_left_out_and_what_is_larger_than_we_know_ends_the_c
         let server = server_with(ServerOptions { max_buffer, ..ServerOptions::default() }).await;
         make_cluster(&connector(&server.address())).await;
         let connector = Arc::new(connector(&server.address()));
-        let knowing = ZkStore::new(connector.clone(), options_with(|it| it.request_size_max = LIMIT - 4096));
+        let knowing = ZkStore::new(connector.clone(), options_with(|options| options.request_size_max = LIMIT - 4096));
         let story = Story::new(93, 0);
         let huge = batch(story.last(), topic(1, "huge", 8000));
         let small = batch(&huge.after, topic(2, "small", 20));

@@ -108,7 +108,7 @@ async fn a_sync_packs_what_it_writes_and_one_that_writes_nothing_has_two_multis(
 async fn a_sync_that_would_delete_every_topic_is_refused_however_few_they_are() {
     for count in [1, 10] {
         let (zookeeper, _) = cluster().await;
-        let options = options_with(|it| it.deletions_share_max = 0.2);
+        let options = options_with(|options| options.deletions_share_max = 0.2);
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
         let empty = MetadataImage::empty().with_position(Story::new(83, 0).base.position(), TimestampMs(0));
         let topics = (0..count).flat_map(|number| topic(number, &format!("kept-{number}"), 1)).collect();
@@ -136,7 +136,7 @@ async fn small_requests() -> (FakeZooKeeper, ZkStore, Story, Box<dyn StoreWriter
 }
 
 fn small_store(zookeeper: &FakeZooKeeper) -> ZkStore {
-    ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.request_size_max = LIMIT))
+    ZkStore::new(Arc::new(zookeeper.connector()), options_with(|options| options.request_size_max = LIMIT))
 }
 
 /// What a successor would have to do.

@@ -154,7 +154,9 @@ fn conclude(killed: &[KillResult], shell: &Shell) -> VerbResult {
         let effect = moment.step.effect().to_owned();
         rows.push([moment.to_string(), effect, left.clone(), end, compared.to_string(), divergent.to_string()]);
     }
-    columns(&rows, 4).into_iter().for_each(|line| shell.print_line(line));
+    for line in columns(&rows, 4) {
+        shell.print_line(line);
+    }
     let moments: Vec<Value> = killed
         .iter()
         .map(|kill| {

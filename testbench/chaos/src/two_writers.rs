@@ -152,7 +152,11 @@ async fn change_as_broker(
 ) -> Result<(), ZkError> {
     let read = session.get_data(&setting.znode()).await?;
     let written = setting.set_in(&read.data, value);
-    let undoes = || setting.beside().for_each(|other| ledger.note_undone(other, other.in_znode(&written)));
+    let undoes = || {
+        for other in setting.beside() {
+            ledger.note_undone(other, other.in_znode(&written));
+        }
+    };
     // Access control entries are written at the version that was read.
     let at = matches!(setting, ContestedSetting::Right(_)).then_some(read.stat.version);
     match session.multi(vec![ZkOp::set_data(setting.znode(), written.clone(), at)]).await.as_deref() {
@@ -207,7 +211,9 @@ async fn kill_and_restart(
     *controller = start()?;
     wait_for_dual_write(&cluster.data_dir, controller).await?;
     // ZooKeeper has expired the killed controller's session by now, so none of its requests are still on their way.
-    failed.into_iter().for_each(|entry| ledger.open().end(entry, WriteEnd::Unanswered));
+    for entry in failed {
+        ledger.open().end(entry, WriteEnd::Unanswered);
+    }
     Ok(())
 }
 
@@ -254,13 +260,15 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
     let ledger = WriteLedger::default();
     let random = |what: &str, setting: usize| SeededRandom::of(args.seed, what, setting as u64);
     let brokers_write = futures::future::try_join_all(
-        ContestedSetting::ALL.into_iter().enumerate().filter(|(_, it)| it.is_shared()).map(|(number, setting)| {
-            change_as_brokers(connector.as_ref(), setting, &ledger, random("chaos brokers", number))
-        }),
+        ContestedSetting::ALL.into_iter().enumerate().filter(|(_, setting)| setting.is_shared()).map(
+            |(number, setting)| {
+                change_as_brokers(connector.as_ref(), setting, &ledger, random("chaos brokers", number))
+            },
+        ),
     );
     let clients_write =
         futures::future::try_join_all(
-            ContestedSetting::ALL.into_iter().enumerate().filter(|(_, it)| it.change(None).is_some()).map(
+            ContestedSetting::ALL.into_iter().enumerate().filter(|(_, setting)| setting.change(None).is_some()).map(
                 |(number, setting)| change_as_clients(&cluster, setting, &ledger, random("chaos clients", number)),
             ),
         );

@@ -26,7 +26,9 @@ use kafka_protocol::records::{
 };
 use kafka_wire::network::{NetworkTransport, TcpTransport};
 use metadata_core::image::ConfigResourceType;
-use testbed::kafka::{ClusterMetadata, KafkaConnection, PartitionMetadata, ask_for_metadata, check_code, topic_name};
+use testbed::kafka::{
+    ClusterMetadata, KafkaConnection, PartitionMetadata, ask_for_metadata, check_code, check_codes, topic_name,
+};
 
 use crate::{REACTION_MAX, holds_within};
 
@@ -120,12 +122,12 @@ impl TrackingClient {
             if let Some(unknown) = brokers.iter().find(|other| !seen.brokers.contains_key(other)) {
                 return Err(Failure::failed(format!("broker {id} does not know broker {unknown}")));
             }
-            if let Some(it) = seen
+            if let Some(partition) = seen
                 .partitions
                 .iter()
                 .find(|partition| partition.leader.is_none() || partition.isr.len() < partition.replicas.len())
             {
-                return Err(Failure::failed(format!("broker {id} shows {it}")));
+                return Err(Failure::failed(format!("broker {id} shows {partition}")));
             }
             let mut leaders: Vec<_> = seen
                 .partitions
@@ -177,7 +179,7 @@ impl TrackingClient {
             .with_assignments(assignments.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(REQUEST_TIMEOUT_MS);
         let response = self.ask_controller(via, &request, CREATE_TOPICS_VERSION).await?;
-        response.topics.iter().try_for_each(|topic| check_code(topic.error_code))
+        check_codes(response.topics.iter().map(|topic| topic.error_code))
     }
 
     async fn find_leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, Failure> {
@@ -287,7 +289,8 @@ impl TrackingClient {
         let resource = AlterConfigsResource::default().with_resource_type(kind.code()).with_resource_name(text(owner));
         let request =
             IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
-        self.ask(via, &request, 0).await?.responses.iter().try_for_each(|topic| check_code(topic.error_code))
+        let response = self.ask(via, &request, 0).await?;
+        check_codes(response.responses.iter().map(|result| result.error_code))
     }
 
     /// Begins to move the first partition of a topic to these replicas.

@@ -236,7 +236,10 @@ impl CommandOutput {
 impl fmt::Display for CommandOutput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The progress before an error would leave no room for it.
-        let text = self.object()["error"].as_str().map_or_else(|| self.read_screen(), str::to_owned);
+        let text = match self.object()["error"].as_str() {
+            Some(error) => error.to_owned(),
+            None => self.read_screen(),
+        };
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         match self.code {
             Some(code) => write!(f, "exit code {code}: {words:.SHOWN_MAX$}"),

@@ -53,7 +53,10 @@ impl ZkSession for CrashingSession {
 
     /// A multi with one op is a barrier, and does not count.
     fn multi(&self, ops: Vec<ZkOp>) -> ZkFuture<Vec<OpResult>> {
-        let Some(step) = self.fate.multi().filter(|_| ops.len() > 1) else { return self.inner.multi(ops) };
+        let step = match self.fate.multi() {
+            Some(step) if ops.len() > 1 => step,
+            _ => return self.inner.multi(ops),
+        };
         self.fate.meet(step, CrashTiming::Before);
         let answer = self.inner.multi(ops);
         let fate = Arc::clone(&self.fate);

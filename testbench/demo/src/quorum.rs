@@ -204,7 +204,8 @@ async fn run_story(args: &DemoArgs, fleet: &mut LocalQuorum, shell: &Shell) -> R
         ask_controller(&dir, &ControlRequest::Verify { differences_max: 100, show_secrets: false }).await?;
     let all_follow = |view: &FleetView| {
         let end = view.leader().map(|(_, status)| status.log_end_offset);
-        view.answering().count() == view.members.len() && view.answering().all(|(_, it)| Some(it.log_end_offset) == end)
+        view.answering().count() == view.members.len()
+            && view.answering().all(|(_, status)| Some(status.log_end_offset) == end)
     };
     let view = fleet.wait("all have the whole log", PATIENCE, all_follow).await?;
     let (_, status) = wait_for_leader(&view)?;

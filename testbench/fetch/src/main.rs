@@ -42,19 +42,28 @@ fn main() -> std::process::ExitCode {
 
 fn fetch(targets: &[FetchTarget], shell: &Shell) -> VerbResult {
     let say = |line: &str| shell.note(line);
-    for what in targets {
-        let (found, missing) = match what {
-            FetchTarget::Zookeeper => (
-                ZooKeeperRelease::ALL
-                    .into_iter()
-                    .try_for_each(|release| find_zookeeper(release, &say).map(drop))
-                    .map_err(Failure::from_error),
-                "no ZooKeeper was found",
-            ),
-            FetchTarget::Kafka => (KafkaInstallation::find(TestedRelease::V3_9, &say).map(drop), "no Kafka was found"),
-            FetchTarget::Kafka4 => (KafkaInstallation::find(TestedRelease::V4, &say).map(drop), "no Kafka was found"),
-        };
-        found.map_err(|reason| Failure::failed(missing).why(reason.to_string()))?;
+    for target in targets {
+        match target {
+            FetchTarget::Zookeeper => fetch_zookeepers(&say)?,
+            FetchTarget::Kafka => fetch_kafka(TestedRelease::V3_9, &say)?,
+            FetchTarget::Kafka4 => fetch_kafka(TestedRelease::V4, &say)?,
+        }
     }
     Ok(VerbOutcome::done())
+}
+
+fn fetch_zookeepers(say: &dyn Fn(&str)) -> Result<(), Failure> {
+    for release in ZooKeeperRelease::ALL {
+        if let Err(reason) = find_zookeeper(release, say) {
+            return Err(Failure::failed("no ZooKeeper was found").why(reason.to_string()));
+        }
+    }
+    Ok(())
+}
+
+fn fetch_kafka(release: TestedRelease, say: &dyn Fn(&str)) -> Result<(), Failure> {
+    match KafkaInstallation::find(release, say) {
+        Ok(_) => Ok(()),
+        Err(reason) => Err(Failure::failed("no Kafka was found").why(reason.to_string())),
+    }
 }

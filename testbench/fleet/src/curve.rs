@@ -18,9 +18,15 @@ pub(crate) fn table(fleets: &[FleetReport]) -> Vec<String> {
         "| --- | --- | --- | --- | --- | --- | --- | --- |".to_owned(),
     ];
     lines.extend(fleets.iter().map(|fleet| {
-        let seconds = |figure: Option<f64>| figure.map_or_else(|| "-".to_owned(), |figure| format!("{figure:.1} s"));
+        let seconds = |figure: Option<f64>| match figure {
+            Some(figure) => format!("{figure:.1} s"),
+            None => "-".to_owned(),
+        };
         let takeover = fleet.takeover.as_ref();
-        let memory = fleet.controller_mib.map_or_else(|| "-".to_owned(), |mib| format!("{mib} MiB"));
+        let memory = match fleet.controller_mib {
+            Some(mib) => format!("{mib} MiB"),
+            None => "-".to_owned(),
+        };
         let figures = [
             takeover.map(|takeover| takeover.told_seconds),
             takeover.map(|takeover| takeover.without_controller_seconds),

@@ -57,7 +57,9 @@ impl FleetMigration<'_> {
         let (leadership, died) = self.survive_deaths().await?;
         self.restart_brokers(died, restarts).await?;
         let leadership = self.is_still_led(leadership).await?;
-        if let Some(ports) = FleetPorts::of(self).filter(|_| restarts.is_none()) {
+        if restarts.is_none()
+            && let Some(ports) = FleetPorts::of(self)
+        {
             self.wait_for_stage(&ports, StageName::Finalize).await?;
             ports.begin(&[]).migrate(StageName::Finalize).await?;
             self.report.finalize_seconds = ports.work_seconds.get();

@@ -144,11 +144,15 @@ fn side_by_side(fleets: &[FleetReport]) -> Vec<String> {
     let [first, others @ ..] = fleets else { return Vec::new() };
     let last = others.last();
     let mut lines = vec![format!("fleet: {} brokers, {} partitions", first.brokers, first.partitions)];
-    let text = |fleet: Option<&FleetReport>, of: &dyn Fn(&FleetReport) -> Option<String>| {
-        fleet.map_or_else(String::new, |fleet| of(fleet).unwrap_or_else(|| "-".to_owned()))
+    let text = |fleet: Option<&FleetReport>, of: &dyn Fn(&FleetReport) -> Option<String>| match fleet {
+        Some(fleet) => of(fleet).unwrap_or_else(|| "-".to_owned()),
+        None => String::new(),
     };
     let row = |name: &str, of: &dyn Fn(&FleetReport) -> Option<String>, ratio: Option<f64>| {
-        let ratio = ratio.map_or_else(String::new, |ratio| format!("{ratio:.1}"));
+        let ratio = match ratio {
+            Some(ratio) => format!("{ratio:.1}"),
+            None => String::new(),
+        };
         [format!("  {name}"), text(Some(first), of), text(last, of), ratio]
     };
     let ratio = |of: &dyn Fn(&FleetReport) -> Option<f64>| Some(of(last?)? / of(first).filter(|least| *least > 0.0)?);

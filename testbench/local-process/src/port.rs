@@ -96,7 +96,12 @@ mod tests {
                     }
                 });
             }
-            let taken = (0..1_000).filter(|_| free_port().ok().and_then(listen).is_none()).count();
+            let mut taken = 0;
+            for _ in 0..1_000 {
+                if free_port().ok().and_then(listen).is_none() {
+                    taken += 1;
+                }
+            }
             is_done.store(true, Ordering::Relaxed);
             taken
         });
@@ -106,7 +111,9 @@ mod tests {
     #[test]
     fn two_reservations_that_start_at_the_same_block_share_no_port() {
         let mut both = [(); 2].map(|()| PortReservation { locks: VecDeque::new(), unused: 0..0 });
-        both.iter_mut().for_each(|reservation| reservation.reserve_block().unwrap());
+        for reservation in &mut both {
+            reservation.reserve_block().unwrap();
+        }
         assert_ne!(both[0].unused, both[1].unused);
     }
 }

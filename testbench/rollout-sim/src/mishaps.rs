@@ -66,7 +66,11 @@ impl MachineMishap {
         let key = format!("edit.{}", world.events.len());
         match self {
             Self::Reboot => reboot(id, world),
-            Self::RebootOfAll => BROKER_IDS.into_iter().chain(CONTROLLER_IDS).for_each(|id| reboot(id, world)),
+            Self::RebootOfAll => {
+                for id in BROKER_IDS.into_iter().chain(CONTROLLER_IDS) {
+                    reboot(id, world);
+                }
+            }
             Self::PowerCut => world.cut_power(id),
             Self::BrokerCrash => world.brokers.get_mut(&id)?.process = None,
             // Once our program is being removed, nothing of ours can read which brokers Kafka's controllers hear.
@@ -108,10 +112,10 @@ impl MachineMishap {
             }
             Self::BrokerDeath | Self::ControllerDeath => {
                 world.cut_power(id);
-                world
-                    .brokers
-                    .entry(id)
-                    .and_modify(|broker| (broker.is_dead, broker.is_off) = (true, world.random.bool()));
+                world.brokers.entry(id).and_modify(|broker| {
+                    broker.is_dead = true;
+                    broker.is_off = world.random.bool();
+                });
                 world.quorum.machines.entry(id).and_modify(|machine| machine.is_dead = true);
             }
         }

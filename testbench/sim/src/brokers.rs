@@ -144,7 +144,10 @@ impl SimWorld {
     fn log_gives_ids(&mut self, early: bool) {
         let leader = self.quorum.leader();
         let leads = |id: &NodeId| self.is_awake(*id) && self.quorum.believes(*id);
-        let Some(id) = leader.leader.filter(leads).filter(|_| self.chances.changes) else { return };
+        let Some(id) = leader.leader.filter(leads) else { return };
+        if !self.chances.changes {
+            return;
+        }
         let writes =
             self.nodes.get(&id).is_some_and(|node| node.handle.watch().borrow().state == DriverState::DualWrite);
         if !writes && !early {

@@ -204,8 +204,10 @@ impl SimWorld {
         let due: Vec<i64> = {
             let mut state = self.net.state();
             state.sessions.retain(|id, _| known.contains(&SessionId(*id)));
-            let due =
-                state.sessions.iter().filter(|(_, it)| it.lost_at.is_some_and(|lost| lost + SESSION_TIMEOUT < now));
+            let due = state
+                .sessions
+                .iter()
+                .filter(|(_, session)| session.lost_at.is_some_and(|lost| lost + SESSION_TIMEOUT < now));
             due.map(|(id, _)| *id).collect()
         };
         for session in due {
@@ -238,7 +240,7 @@ impl SimWorld {
     fn pick_session(&mut self) -> Option<SessionId> {
         let ids: Vec<i64> = {
             let state = self.net.state();
-            state.sessions.iter().filter(|(_, it)| it.lost_at.is_none()).map(|(id, _)| *id).collect()
+            state.sessions.iter().filter(|(_, session)| session.lost_at.is_none()).map(|(id, _)| *id).collect()
         };
         self.pick_one(&ids).map(SessionId)
     }
@@ -329,7 +331,12 @@ impl SimWorld {
             let mut state = self.net.state();
             state.links.insert(id, link);
             state.trace.count(name, format_args!("node {id}"));
-            state.sessions.iter().filter(|(_, it)| it.node == id && it.lost_at.is_none()).map(|(id, _)| *id).collect()
+            state
+                .sessions
+                .iter()
+                .filter(|(_, session)| session.node == id && session.lost_at.is_none())
+                .map(|(id, _)| *id)
+                .collect()
         };
         for session in sessions.into_iter().map(SessionId) {
             if link == NodeLink::Down {
@@ -387,7 +394,12 @@ impl SimWorld {
         self.net.state().trace.count("crashes", format_args!("node {id}, run {}", node.run));
         let sessions: Vec<i64> = {
             let state = self.net.state();
-            state.sessions.iter().filter(|(_, it)| it.node == id && !it.lingers).map(|(id, _)| *id).collect()
+            state
+                .sessions
+                .iter()
+                .filter(|(_, session)| session.node == id && !session.lingers)
+                .map(|(id, _)| *id)
+                .collect()
         };
         for session in sessions.into_iter().map(SessionId) {
             if self.random.draw_chance(50) {

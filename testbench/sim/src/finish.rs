@@ -119,7 +119,9 @@ impl SimWorld {
         {
             let mut state = self.net.state();
             state.slow = false;
-            state.links.values_mut().for_each(|link| *link = NodeLink::Up);
+            for link in state.links.values_mut() {
+                *link = NodeLink::Up;
+            }
         }
         let down: Vec<_> = self.down.iter().map(|(id, down)| (*id, down.run)).collect();
         for (id, run) in down {
@@ -182,7 +184,10 @@ impl SimWorld {
             .map(|(id, node)| {
                 let status = node.handle.watch().borrow().clone();
                 let leads = if Some(*id) == leader { " (leader)" } else { "" };
-                let reason = status.reason.map_or_else(|| "no reason".to_owned(), |reason| reason.to_string());
+                let reason = match status.reason {
+                    Some(reason) => reason.to_string(),
+                    None => "no reason".to_owned(),
+                };
                 format!("node {id}{leads} in {}, attempt {}, {reason}", status.state, status.attempt)
             })
             .collect();

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use zk_session::{ZkAcl, ZkOp};
 use znodes::znode::path;
 
-use super::world::{NodeOutage, SimWorld, VOTERS};
+use super::world::{SimWorld, VOTERS};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OperatorMistake {
@@ -100,7 +100,9 @@ impl SimWorld {
         self.observe_log().await?;
         // Restoring takes longer than any session lives, so no earlier request is still on its way.
         let sessions: Vec<i64> = std::mem::take(&mut self.net.state().sessions).into_keys().collect();
-        sessions.into_iter().map(zk_session::SessionId).for_each(|session| self.net.zookeeper.expire(session));
+        for session in sessions.into_iter().map(zk_session::SessionId) {
+            self.net.zookeeper.expire(session);
+        }
         self.quorum.restore(metadata_core::id::Offset(i64::from(end)));
         let log = self.quorum.log();
         self.log = super::truth::LogTruth {
@@ -111,7 +113,9 @@ impl SimWorld {
         // An old copy that has grown to the same length under the same epochs can't be distinguished from the newest.
         self.chances.changes = false;
         let now = Instant::now();
-        self.down.values_mut().for_each(|down: &mut NodeOutage| down.until = now);
+        for down in self.down.values_mut() {
+            down.until = now;
+        }
         Ok(())
     }
 }

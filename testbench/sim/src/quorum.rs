@@ -374,7 +374,8 @@ fn glued(batches: Vec<LogBatch>) -> Vec<LogBatch> {
 #[async_trait]
 impl MetadataLog for SimLog {
     async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        Ok(self.wait_until(|member| Some(member.view).filter(|view| Some(*view) != known)).await)
+        let find_change = |member: &MemberKnowledge| if Some(member.view) == known { None } else { Some(member.view) };
+        Ok(self.wait_until(find_change).await)
     }
 
     fn append(&self, append: AppendRequest) -> WriteReceipt {
@@ -411,8 +412,11 @@ impl MetadataLog for SimLog {
     }
 
     async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
-        let applied = |member: &MemberKnowledge| member.image.position().end_offset;
-        Ok(self.wait_until(|member| Some(applied(member)).filter(|end| *end > end_offset)).await)
+        let find_commit = |member: &MemberKnowledge| {
+            let applied = member.image.position().end_offset;
+            if applied > end_offset { Some(applied) } else { None }
+        };
+        Ok(self.wait_until(find_commit).await)
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {

@@ -24,7 +24,9 @@ fn judge(seed: u64, history: &RolloutHistory) -> Result<(), Failure> {
 
 pub(super) fn run_one(seed: u64, shell: &Shell) -> VerbResult {
     let history = run_history(seed).map_err(not_run)?;
-    history.events.iter().for_each(|event| shell.print_line(event));
+    for event in &history.events {
+        shell.print_line(event);
+    }
     judge(seed, &history)?;
     Ok(VerbOutcome::done()
         .add_line(format!("seed {seed}: no rule was broken in {} calls", history.calls))
@@ -43,7 +45,9 @@ pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
         for seed in [next].into_iter().chain(sweep.get(random).copied()) {
             let history = run_history(seed).map_err(not_run)?;
             judge(seed, &history)?;
-            history.coverage.into_iter().for_each(|(kind, count)| *coverage.entry(kind).or_default() += count);
+            for (kind, count) in history.coverage {
+                *coverage.entry(kind).or_default() += count;
+            }
         }
         random += 1;
     }

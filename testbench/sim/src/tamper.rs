@@ -100,7 +100,9 @@ impl SessionTamperer {
                 })
             }
             (SimMutant::BlindRetry, MultiKind::Chain) => {
-                marker_sets(&mut ops).for_each(|(_, version)| *version = None);
+                for (_, version) in marker_sets(&mut ops) {
+                    *version = None;
+                }
                 let again = session.resume();
                 let answer = session.multi(ops.clone());
                 Box::pin(async move {
@@ -127,7 +129,9 @@ impl SessionTamperer {
             }
             (SimMutant::MarkerApart, MultiKind::Chain) => marker_apart(session, ops),
             (SimMutant::StaleMarkerAtClaim, MultiKind::Claim) => {
-                marker_sets(&mut ops).for_each(|(_, version)| *version = None);
+                for (_, version) in marker_sets(&mut ops) {
+                    *version = None;
+                }
                 session.multi(ops)
             }
             (SimMutant::EpochRefreshedWhenFenced, MultiKind::Chain) => refreshed(session, ops),
@@ -162,7 +166,9 @@ impl SessionTamperer {
             if let Some(ZkOp::SetData { version: Some(version), .. }) = ops.first() {
                 ops[0] = ZkOp::check(path::CONTROLLER_EPOCH, *version);
             }
-            marker_sets(&mut ops).for_each(|(data, _)| edit(data, |marker| shift(marker, -1)));
+            for (data, _) in marker_sets(&mut ops) {
+                edit(data, |marker| shift(marker, -1));
+            }
             let answer = session.multi(ops);
             let bumped = Arc::clone(&self.bumped);
             return Box::pin(async move {
@@ -181,7 +187,9 @@ impl SessionTamperer {
                     *version = ZkVersion(version.0 - 1);
                 }
             }
-            marker_sets(&mut ops).for_each(|(data, _)| edit(data, |marker| shift(marker, -1)));
+            for (data, _) in marker_sets(&mut ops) {
+                edit(data, |marker| shift(marker, -1));
+            }
         }
         session.multi(ops)
     }
@@ -197,13 +205,15 @@ impl SessionTamperer {
     pub(super) fn tamper_with_claim_reads(&self, net: &SimNetwork, outcomes: &mut [ReadOutcome]) {
         let Some(mutant) = net.mutant else { return };
         let [epoch, controller, marker] = outcomes else { return };
-        if let (SimMutant::OwnClaimNotRecognised, ReadOutcome::Data(node)) = (mutant, &mut *controller)
+        if mutant == SimMutant::OwnClaimNotRecognised
+            && let ReadOutcome::Data(node) = controller
             && let Ok(mut found) = ControllerZnode::decode(&node.data)
         {
             found.kraft_epoch = found.kraft_epoch.map(|epoch| KRaftLeaderEpoch(epoch.0 + 1));
             node.data = found.encode();
         }
-        let (ReadOutcome::Data(epoch), ReadOutcome::Data(marker)) = (epoch, marker) else { return };
+        let ReadOutcome::Data(epoch) = epoch else { return };
+        let ReadOutcome::Data(marker) = marker else { return };
         let at = epoch.stat.version;
         edit(&mut marker.data, |marker| {
             let written = marker.position.last().is_some();
@@ -224,7 +234,10 @@ impl SessionTamperer {
 /// Sends the ops first, then the marker separately.
 fn marker_apart(session: &dyn ZkSession, mut ops: Vec<ZkOp>) -> ZkFuture<Vec<OpResult>> {
     let planned = ops.split_off(OPS_BEFORE.min(ops.len()));
-    let Some(check) = ops.first().cloned().filter(|_| !planned.is_empty()) else { return session.multi(ops) };
+    if planned.is_empty() {
+        return session.multi(ops);
+    }
+    let Some(check) = ops.first().cloned() else { return session.multi(ops) };
     let apart = session.multi([vec![check], planned].concat());
     let marker = session.multi(ops);
     Box::pin(async move {
@@ -252,7 +265,7 @@ fn refreshed(session: &dyn ZkSession, mut ops: Vec<ZkOp>) -> ZkFuture<Vec<OpResu
         let session = fresh.await?;
         let epoch = session.exists(path::CONTROLLER_EPOCH).await?;
         let marker = session.exists(path::MIGRATION).await?;
-        let (Some(epoch), Some(marker)) = (epoch, marker) else {
+        let Some((epoch, marker)) = epoch.zip(marker) else {
             return ready(Err(ZkError::definite_op(ZkCode::BadVersion, 0, fenced))).await;
         };
         ops[0] = ZkOp::check(path::CONTROLLER_EPOCH, epoch.version);

@@ -172,22 +172,25 @@ impl SimWorld {
         applied: &AppliedMulti,
         after: &ClaimTruth,
     ) {
-        let who = by.map_or_else(|| "another client".to_owned(), |(node, session)| format!("node {node} by {session}"));
+        let who = match by {
+            Some((node, session)) => format!("node {node} by {session}"),
+            None => "another client".to_owned(),
+        };
         let outcome = match &applied.outcome {
             Ok(_) => "applied".to_owned(),
             Err(error) => format!("refused, {error}"),
         };
-        let marker = after.marker().map_or_else(
-            || "no marker".to_owned(),
-            |marker| {
+        let marker = match after.marker() {
+            Some(marker) => {
                 let chain = marker.chain.as_ref();
                 let sync = chain.is_none_or(|chain| chain.sync != SyncState::Done);
                 let under_way = chain
                     .and_then(|chain| Some(format!(" and {} ops up to {}", chain.next_op, chain.batch_end?)))
                     .unwrap_or_default();
                 format!("marker at {}{under_way}{}", marker.position, if sync { ", not in step" } else { "" })
-            },
-        );
+            }
+            None => "no marker".to_owned(),
+        };
         let first = applied.ops.iter().find(|op| !matches!(op, ZkOp::Check { .. })).map_or("", ZkOp::path);
         let ops = applied.ops.len();
         let state = &self.net;

@@ -120,7 +120,10 @@ pub(super) fn not_run(reason: impl std::fmt::Display) -> Failure {
 
 /// The command that repeats a history.
 fn replay(history: &HistoryResult, mutant: Option<SimMutant>) -> String {
-    let mutant = mutant.map_or_else(String::new, |mutant| format!(" --mutant {mutant}"));
+    let mutant = match mutant {
+        Some(mutant) => format!(" --mutant {mutant}"),
+        None => String::new(),
+    };
     let play = match history.play {
         HistoryKind::TwoWriters if mutant.is_empty() => " --two-writers",
         HistoryKind::Messages => " --messages",
@@ -274,7 +277,11 @@ fn many(limit: RunLimit, from: Option<u32>, only_messages: bool, shell: &Shell) 
                 1 if old.is_none() => HistoryKind::TwoWriters,
                 _ => HistoryKind::OneWriter,
             };
-            let history = quietly(|| crate::run(old.map_or_else(fresh, |kept| kept.seed), play, None));
+            let seed = match old {
+                Some(kept) => kept.seed,
+                None => fresh(),
+            };
+            let history = quietly(|| crate::run(seed, play, None));
             let mut account = account.lock();
             account.take(history);
             stop.fetch_or(account.is_over(), Ordering::Relaxed);

@@ -335,7 +335,8 @@ impl SimWorld {
         let log = self.quorum.log();
         let image = log.image();
         let leads = |id: &NodeId| self.is_awake(*id) && self.quorum.believes(*id);
-        let (Some(id), Some(topic_id)) = (leader.leader.filter(leads), image.topics().id(&name)) else { return };
+        let Some(id) = leader.leader.filter(leads) else { return };
+        let Some(topic_id) = image.topics().id(&name) else { return };
         let records = vec![VersionedRecord::new(RemoveTopicRecord { topic_id, ..Default::default() }, 0)];
         let expected = Some(image.position().end_offset);
         let done = log.append(AppendRequest { epoch: leader.epoch, expected, txn: TransactionPart::None, records });

@@ -42,7 +42,8 @@ impl<'a> CombinedNodes<'a> {
             .iter()
             .map(|_| Ok(format!("localhost:{}", reserve_port()?)))
             .collect::<Result<_, Failure>>()?;
-        let voters = Vec::from_iter(addresses.iter().enumerate().map(|(id, it)| format!("{id}@{it}"))).join(",");
+        let voters =
+            Vec::from_iter(addresses.iter().enumerate().map(|(id, address)| format!("{id}@{address}"))).join(",");
         let files = (0..addresses.len()).map(|id| format!("--broker-config=broker-{id}.properties"));
         let flags = [
             "export",
@@ -75,7 +76,7 @@ impl<'a> CombinedNodes<'a> {
         let mut new = Properties::new();
         let lines = exported["proposed"][format!("node {id}")].as_array().into_iter().flatten();
         for (key, value) in lines.filter_map(|line| line.as_str()?.split_once('=')) {
-            let value = secrets.get(key).filter(|_| value == "[redacted]").unwrap_or(value);
+            let value = if value == "[redacted]" { secrets.get(key).unwrap_or(value) } else { value };
             new.set(key, value.replace(PASSWORD_PLACEHOLDER, "nodes-secret"));
         }
         let file = self.run.folder.join(format!("node-{id}-printed.properties"));

@@ -184,9 +184,11 @@ pub(super) async fn exceed_quota(server: &ServerListeners) -> Option<Vec<i16>> {
             CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(3);
         // From version 6 on, a request above the quota is refused and not only delayed.
         let response = connection.ask(&CreateTopicsRequest::default().with_topics(vec![topic]), 6).await.ok()?;
-        codes.push(
-            Some(response.topics.first()?.error_code).filter(|code| *code != ResponseError::NotController.code())?,
-        );
+        let code = response.topics.first()?.error_code;
+        if code == ResponseError::NotController.code() {
+            return None;
+        }
+        codes.push(code);
     }
     Some(codes)
 }

@@ -51,11 +51,10 @@ impl AnswerPair {
             [own, other] => is_transient(own) && !is_transient(other),
         };
         let may_repeat = |side: &usize| !(request.changes_partitions() && self.last[*side] == TIMED_OUT);
-        [REFERENCE, MIGRATED]
-            .into_iter()
-            .find(is_unlucky)
-            .filter(may_repeat)
-            .filter(|_| self.repetitions < REPETITIONS_MAX)
+        if self.repetitions >= REPETITIONS_MAX {
+            return None;
+        }
+        [REFERENCE, MIGRATED].into_iter().find(is_unlucky).filter(may_repeat)
     }
 
     pub(super) fn note_repetition(&mut self, side: usize, answer: String) {
@@ -91,8 +90,14 @@ impl AnswerPair {
             true => is_transient(&self.last[REFERENCE]) && !request.changes_partitions(),
             false => self.had_transient_error(),
         };
-        let first = between("first answer", &self.first).filter(|_| !has_fault && self.repetitions > 0);
-        first.into_iter().chain(between("answer", &self.last).filter(|_| !(has_fault && is_bad_luck))).collect()
+        let mut differences = Vec::new();
+        if !has_fault && self.repetitions > 0 {
+            differences.extend(between("first answer", &self.first));
+        }
+        if !(has_fault && is_bad_luck) {
+            differences.extend(between("answer", &self.last));
+        }
+        differences
     }
 
     pub(super) fn effect(&self, request: &TwinRequest) -> RequestEffect {

@@ -54,7 +54,7 @@ pub(super) async fn read_settings(
 pub(super) fn quotas_in_effect(log: &str) -> AnswerMap {
     let mut quotas = AnswerMap::new();
     for line in log.lines().filter_map(|line| Some(line.rsplit_once(" (kafka.server.")?.0)) {
-        if let Some((quota, value)) = line.split_once(" Changing ").and_then(|(_, it)| it.rsplit_once(" to ")) {
+        if let Some((quota, value)) = line.split_once(" Changing ").and_then(|(_, change)| change.rsplit_once(" to ")) {
             quotas.insert(format!("quota: {quota}"), value.to_owned());
         } else if let Some((_, quota)) = line.split_once(" Removing ") {
             quotas.remove(&format!("quota: {quota}"));
@@ -82,7 +82,7 @@ mod tests {
         let expected = [("FETCH quota for client-id way to go", "7.0"), ("PRODUCE quota for user bob", "200.0")];
         assert_eq!(
             quotas_in_effect(&log),
-            expected.map(|(it, value)| (format!("quota: {it}"), value.to_owned())).into()
+            expected.map(|(quota, value)| (format!("quota: {quota}"), value.to_owned())).into()
         );
     }
 }

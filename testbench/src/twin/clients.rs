@@ -105,7 +105,9 @@ impl TwinClients {
             ("password", json!(PASSWORD)),
             ("timeout_ms", json!(TIMEOUT_MS)),
         ];
-        fields.into_iter().for_each(|(field, value)| call[field] = value);
+        for (field, value) in fields {
+            call[field] = value;
+        }
         let process = if client == ClientLibrary::Java { &self.java } else { &self.librdkafka };
         let answered = timeout(CALL_MAX, process.call(call)).await.unwrap_or_else(|_| Err(Failure::failed("it hangs")));
         answered.map_err(|reason| Failure::failed(format!("the client {client:?} does not answer")).because(&reason))

@@ -99,7 +99,11 @@ impl TwinCluster<'_> {
                 return Ok(());
             }
             BrokerFault::Stopped | BrokerFault::Killed => {}
-            BrokerFault::Emptied => self.broker(broker).log_dirs.iter().try_for_each(|dir| empty_directory(dir))?,
+            BrokerFault::Emptied => {
+                for dir in &self.broker(broker).log_dirs {
+                    empty_directory(dir)?;
+                }
+            }
             BrokerFault::FailedDisk => {
                 self.broker(broker).stop().await?;
                 let disk = self.broker(broker).log_dirs[1].clone();
@@ -126,12 +130,12 @@ impl TwinCluster<'_> {
     async fn fail_disk(&mut self, broker: i32, assigned: &[PartitionMetadata]) -> Result<BTreeSet<String>, Failure> {
         let disks = self.broker(broker).log_dirs.clone();
         let mut wanted = Vec::new();
-        for it in assigned.iter().filter(|partition| partition.replicas.contains(&broker)) {
-            let disk = &disks[usize::from(it.partition % 2 == 0)];
-            let topic = it.topic.clone();
+        for moved in assigned.iter().filter(|partition| partition.replicas.contains(&broker)) {
+            let disk = &disks[usize::from(moved.partition % 2 == 0)];
+            let topic = moved.topic.clone();
             let directory = disk.display().to_string();
-            self.require(&TwinRequest::MoveReplica { topic, partition: it.partition, broker, directory }).await?;
-            wanted.push(disk.join(directory_name(it)));
+            self.require(&TwinRequest::MoveReplica { topic, partition: moved.partition, broker, directory }).await?;
+            wanted.push(disk.join(directory_name(moved)));
         }
         wait_until("the replicas are on their disks", async || wanted.iter().all(|dir| dir.exists())).await?;
         sleep(DISKS_REPORTED_WITHIN).await;
@@ -211,13 +215,17 @@ impl TwinCluster<'_> {
 
     /// Lets the sessions of the brokers from `first` on expire.
     pub(super) async fn expire_sessions(&mut self, first: i32) -> Result<(), Failure> {
-        (first..BROKERS).for_each(|id| self.broker(id).link.cut());
+        for id in first..BROKERS {
+            self.broker(id).link.cut();
+        }
         let are_gone = async || {
             let ids = self.cluster.zookeeper.list_children("/brokers/ids").await;
             ids.is_ok_and(|ids| (first..BROKERS).all(|id| !ids.contains(&id.to_string())))
         };
         wait_until("the sessions have expired", are_gone).await?;
-        (first..BROKERS).for_each(|id| self.broker(id).link.heal());
+        for id in first..BROKERS {
+            self.broker(id).link.heal();
+        }
         for id in first..BROKERS {
             let znode = self.broker(id).znode();
             wait_until("the brokers are back in ZooKeeper", async || self.cluster.zookeeper.has(&znode).await).await?;
@@ -240,7 +248,7 @@ impl TwinCluster<'_> {
         let (operations, ignored) = match request {
             TwinRequest::CreateTopic { topic, assignment, .. } => {
                 let partitions: BTreeMap<_, _> =
-                    (0..).zip(assignment).map(|(number, it)| (format!("{number}"), it)).collect();
+                    (0..).zip(assignment).map(|(number, replicas)| (format!("{number}"), replicas)).collect();
                 let config = create(&format!("/config/topics/{topic}"), json!({ "version": 1, "config": {} }));
                 (
                     vec![

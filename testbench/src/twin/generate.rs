@@ -134,7 +134,9 @@ impl HistoryGenerator<'_> {
             // Most of it happens while our controllers govern.
             let is_ours = (TwinStage::TAKEN_OVER..=TwinStage::Finalized).contains(&stage);
             let count = self.random.draw_below(if is_ours && !quick { 7 } else { 3 }) + 1;
-            (0..count).for_each(|_| self.push_activity(ALL_KINDS));
+            for _ in 0..count {
+                self.push_activity(ALL_KINDS);
+            }
             let fault_percent = if quick {
                 15
             } else if is_ours {

@@ -88,7 +88,9 @@ pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinRepo
         report.add(tally, failure);
     }
     let first = report.failures.iter_mut().find(|failure| !failure.differences.is_empty());
-    if let Some(failure) = first.filter(|_| options.replays_max > 0) {
+    if let Some(failure) = first
+        && options.replays_max > 0
+    {
         let whole = history(failure.seed);
         let recurs = async |numbers: &[usize]| {
             let again = twin.play(&whole.only(numbers)).await;

@@ -10,7 +10,7 @@ use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, holds_within};
 use diagnostics::Failure;
 use futures::future::{join, try_join};
 use kafka_protocol::ResponseError;
-use testbed::kafka::{PartitionMetadata, check_code};
+use testbed::kafka::{PartitionMetadata, check_codes};
 use tokio::time::{Instant, sleep};
 use zk_session::ZkOp;
 
@@ -100,7 +100,7 @@ impl<'a> ClusterPair<'a> {
         if settings.is_secured && settings.denies_a_host {
             for side in [&pair.reference, &pair.migrated] {
                 let response = side.cluster.client.ask(0, &denial_of_a_host(), 1).await?;
-                response.results.iter().try_for_each(|result| check_code(result.error_code))?;
+                check_codes(response.results.iter().map(|result| result.error_code))?;
             }
         }
         pair.compare().await.map(|()| pair)
@@ -145,7 +145,9 @@ impl<'a> ClusterPair<'a> {
     }
 
     fn note(&self, what: impl std::fmt::Display) {
-        [&self.reference, &self.migrated].iter().for_each(|side| side.cluster.run.step(&what));
+        for side in [&self.reference, &self.migrated] {
+            side.cluster.run.step(&what);
+        }
     }
 
     fn has_topic(&self, name: &str) -> bool {
@@ -232,7 +234,9 @@ impl<'a> ClusterPair<'a> {
             RequestEffect::InNeither => {}
             RequestEffect::Unequal => self.give_up(request),
         }
-        if let Some(id) = request.transactional_id().filter(|_| answers.had_transient_error()) {
+        if answers.had_transient_error()
+            && let Some(id) = request.transactional_id()
+        {
             self.diverged.insert(format!("transaction {id}"));
         }
         Ok(())
@@ -265,7 +269,9 @@ impl<'a> ClusterPair<'a> {
         request: Option<&TwinRequest>,
     ) -> Result<(), StopCause> {
         let (explained, unexplained) = self.sort_out(differences, request);
-        explained.into_iter().for_each(|name| self.tally.add("explained differences", name, 1));
+        for name in explained {
+            self.tally.add("explained differences", name, 1);
+        }
         if unexplained.is_empty() { Ok(()) } else { Err(StopCause::Differences(unexplained)) }
     }
 
@@ -300,7 +306,10 @@ impl<'a> ClusterPair<'a> {
         let (_, ignored) =
             try_join(self.reference.write_as_old_tool(request), self.migrated.write_as_old_tool(request)).await?;
         self.note_success(request);
-        let Some(znode) = ignored.filter(|_| self.migrated.stage >= TwinStage::TAKEN_OVER) else { return Ok(()) };
+        if self.migrated.stage < TwinStage::TAKEN_OVER {
+            return Ok(());
+        }
+        let Some(znode) = ignored else { return Ok(()) };
         let cluster = &self.migrated.cluster;
         let is_named = async || cluster.read_status().await["ignored_requests"].to_string().contains(&znode);
         let result = if holds_within(REACTION_MAX, is_named).await { "named by status" } else { "not named by status" };
@@ -354,11 +363,15 @@ impl<'a> ClusterPair<'a> {
                 let deleted = try_join(self.reference.replace_controller(), self.migrated.replace_controller()).await?;
                 let answers =
                     <[bool; 2]>::from(deleted).map(|is_deleted| if is_deleted { "deleted" } else { "refused" });
-                let difference = AnswerDifference::between("the operator", "ZooKeeper: delete /controller", answers);
-                self.check_differences(
-                    difference.filter(|_| stage < TwinStage::Finalized).into_iter().collect(),
-                    None,
-                )?;
+                let mut differences = Vec::new();
+                if stage < TwinStage::Finalized {
+                    differences.extend(AnswerDifference::between(
+                        "the operator",
+                        "ZooKeeper: delete /controller",
+                        answers,
+                    ));
+                }
+                self.check_differences(differences, None)?;
             }
             TwinIncident::ForcedElection => {
                 try_join(self.reference.force_election(), self.migrated.force_election()).await?;
@@ -440,11 +453,15 @@ impl<'a> ClusterPair<'a> {
     /// Gives both clusters the same leaders again, after something that has moved them in only one, or by chance.
     async fn elect_preferred_leaders(&mut self) -> Result<(), StopCause> {
         for (side, partitions) in [&self.reference, &self.migrated].into_iter().zip(self.settle().await?) {
-            for it in partitions.into_iter().filter(|partition| {
+            for moved in partitions.into_iter().filter(|partition| {
                 self.assigned.contains(&partition.topic) && partition.leader.as_ref() != partition.replicas.first()
             }) {
-                side.require(&TwinRequest::ElectLeader { topic: it.topic, partition: it.partition, unclean: false })
-                    .await?;
+                side.require(&TwinRequest::ElectLeader {
+                    topic: moved.topic,
+                    partition: moved.partition,
+                    unclean: false,
+                })
+                .await?;
             }
         }
         Ok(())
@@ -507,7 +524,7 @@ impl<'a> ClusterPair<'a> {
             self.check_differences(difference.into_iter().collect(), None)?;
         }
         let is_due = self.limits_sessions && self.idle_login.is_none();
-        if let Some(controller) = self.migrated.listeners_of_controller().filter(|_| is_due) {
+        if is_due && let Some(controller) = self.migrated.listeners_of_controller() {
             self.idle_login = IdleLogin::open(&controller).await;
         }
         Ok(())
@@ -517,7 +534,10 @@ impl<'a> ClusterPair<'a> {
     async fn compare_quota(&mut self) -> Result<(), StopCause> {
         let is_comparable = self.reference.fault.is_none() && !self.diverged.contains("quota");
         let is_due = is_comparable && !self.has_exceeded_quota && self.migrated.stage >= TwinStage::TAKEN_OVER;
-        let Some(controller) = self.migrated.listeners_of_controller().filter(|_| is_due) else { return Ok(()) };
+        if !is_due {
+            return Ok(());
+        }
+        let Some(controller) = self.migrated.listeners_of_controller() else { return Ok(()) };
         self.has_exceeded_quota = true;
         self.diverged.extend(THROTTLED_TOPICS.map(|name| format!("topic {name}")));
         let mut reference = None;
@@ -543,7 +563,10 @@ impl<'a> ClusterPair<'a> {
     /// refuse.
     async fn compare_access(&self) -> (u64, Vec<AnswerDifference>) {
         let has_same_rights = ["acl", "user alice", "user bob"].iter().all(|subject| !self.diverged.contains(*subject));
-        let Some(controller) = self.migrated.listeners_of_controller().filter(|_| has_same_rights) else {
+        if !has_same_rights {
+            return (0, Vec::new());
+        }
+        let Some(controller) = self.migrated.listeners_of_controller() else {
             return (0, Vec::new());
         };
         let mut beyond_brokers = find_granted(&controller).await;

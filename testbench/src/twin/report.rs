@@ -55,7 +55,9 @@ impl TwinReport {
         self.histories += 1;
         self.failures.extend(failure);
         for (group, counts) in tally.0 {
-            counts.into_iter().for_each(|(name, count)| self.counts.add(group, name, count));
+            for (name, count) in counts {
+                self.counts.add(group, name, count);
+            }
         }
     }
 
@@ -73,7 +75,10 @@ impl TwinReport {
 impl FailedHistory {
     pub(super) fn new(history: &TwinHistory, step: usize, stop: StopCause, logs: Vec<PathBuf>, replay: String) -> Self {
         let action = history.steps.iter().find(|(number, _)| *number == step);
-        let action = action.map_or_else(|| "the start".to_owned(), |(_, action)| format!("{action:?}"));
+        let action = match action {
+            Some((_, action)) => format!("{action:?}"),
+            None => "the start".to_owned(),
+        };
         let (differences, stopped_by) = match stop {
             StopCause::Differences(differences) => (differences, Vec::new()),
             StopCause::Failure(failure) => {

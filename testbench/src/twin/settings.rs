@@ -85,7 +85,9 @@ impl TwinSettings {
         let (source, mut lines) = files.pop().map(|(name, lines)| (name.clone(), lines)).unwrap_or_default();
         let drawn =
             DRAWN.into_iter().filter(|(.., percent)| random.draw_chance(*percent)).map(|(key, value, _)| (key, value));
-        drawn.chain(FIXED).for_each(|(key, value)| lines.set(key, value));
+        for (key, value) in drawn.chain(FIXED) {
+            lines.set(key, value);
+        }
         let [is_secured, has_racks, uses_migration_settings] = [60, 30, 30].map(|percent| random.draw_chance(percent));
         let mut releases = ZooKeeperRelease::ALL;
         SeededRandom::of(seed, "zookeeper", 0).shuffle(&mut releases);

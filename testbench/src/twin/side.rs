@@ -79,8 +79,10 @@ impl<'a> TwinCluster<'a> {
         let uses_migration_settings = settings.uses_migration_settings;
         let mut cluster =
             TestCluster::prepare(run, if uses_migration_settings { setup.migration_mode() } else { setup }).await?;
-        for broker in cluster.brokers.iter_mut().filter(|_| settings.has_racks) {
-            broker.settings.set("broker.rack", format!("rack-{}", broker.id));
+        if settings.has_racks {
+            for broker in &mut cluster.brokers {
+                broker.settings.set("broker.rack", format!("rack-{}", broker.id));
+            }
         }
         cluster.start_brokers().await?;
         let stage = TwinStage::ZooKeeper;
@@ -198,7 +200,9 @@ impl<'a> TwinCluster<'a> {
             }
             seen.partitions.retain(|partition| !ignored.contains(&format!("topic {}", partition.topic)));
             seen.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-            seen.partitions.iter_mut().for_each(|partition| partition.isr.sort_unstable());
+            for partition in &mut seen.partitions {
+                partition.isr.sort_unstable();
+            }
             if let Some(unsettled) = seen.partitions.iter().find(|partition| !self.is_settled(partition)) {
                 return Err(Failure::failed(format!("broker {id} shows {unsettled}")));
             }

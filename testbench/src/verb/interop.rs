@@ -128,7 +128,9 @@ async fn run_part(part: &InteropPart, lab: &InteropLab, quick: bool) -> Result<P
     let started = Instant::now();
     let findings = part.run(lab, quick).await.unwrap_or_else(|failure| {
         let mut findings = PartFindings::new();
-        failure.lines().into_iter().for_each(|line| findings.add_not_run(line));
+        for line in failure.lines() {
+            findings.add_not_run(line);
+        }
         findings
     });
     for line in findings.lines() {

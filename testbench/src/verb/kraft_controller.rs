@@ -60,7 +60,9 @@ pub(crate) async fn run(args: KraftControllerArgs, shell: &Shell) -> VerbResult 
     options.metadata_version = args.metadata_version;
     options.successor = None;
     // There are no access control entries from elsewhere that would need an authorizer.
-    options.brokers.iter_mut().for_each(|brokers| brokers.facts.names_authorizer = true);
+    if let Some(brokers) = &mut options.brokers {
+        brokers.facts.names_authorizer = true;
+    }
     for note in &options.serving.notes {
         shell.note(format_args!("note: {note}"));
     }

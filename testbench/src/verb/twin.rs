@@ -46,17 +46,22 @@ pub(crate) struct TwinArgs {
 
 pub(crate) async fn run(args: TwinArgs, shell: &Shell) -> VerbResult {
     let TwinArgs { seed, histories, seconds, jobs, steps, shrink, quick, from, list, program } = args;
-    if let Some(seed) = seed.filter(|_| list) {
+    if list && let Some(seed) = seed {
         let lines = twin::describe_history(seed, quick, from)?;
         return Ok(lines.iter().fold(VerbOutcome::done(), VerbOutcome::add_line).field("lines", lines));
     }
-    let random = || getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()));
+    let first_seed = match seed {
+        Some(seed) => seed,
+        None => {
+            getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()))?.into()
+        }
+    };
     let options = TwinOptions {
-        first_seed: seed.map_or_else(|| random().map(u64::from), Ok)?,
+        first_seed,
         histories: if seconds.is_some() { usize::MAX } else { histories.get() },
         time_limit: seconds.map_or(Duration::MAX, Duration::from_secs),
         jobs: jobs.get(),
-        steps: Some(steps).filter(|steps| !steps.is_empty()),
+        steps: if steps.is_empty() { None } else { Some(steps) },
         replays_max: shrink,
         quick,
         from,

@@ -51,7 +51,9 @@ impl HistoryVerdict {
     /// Checks everything below a chroot, from the first claim on.
     pub fn of(history: &ZkHistory, chroot: &str) -> Self {
         let mut judge = HistoryChecker { chroot, judgement: Self::default(), position: Position::START };
-        history.transactions.iter().for_each(|transaction| judge.take(transaction));
+        for transaction in &history.transactions {
+            judge.take(transaction);
+        }
         judge.judgement
     }
 
@@ -138,7 +140,7 @@ impl HistoryChecker<'_> {
     }
 
     fn take_claim(&mut self, transaction: &ZkTransaction, zk_version: ZkVersion, marker: &MigrationMarker) {
-        let (Some(node), Some(epoch)) = (marker.controller, marker.controller_epoch) else {
+        let Some((node, epoch)) = marker.controller.zip(marker.controller_epoch) else {
             return self.add_breach(transaction, "ONE-3", "a claim names no controller");
         };
         if let Some(last) = self.judgement.claims.last().copied() {
@@ -162,7 +164,10 @@ impl HistoryChecker<'_> {
         };
         if claim.session != transaction.session {
             let writer = self.judgement.claims.iter().rev().find(|claim| claim.session == transaction.session);
-            let who = writer.map_or_else(|| "an unknown client".to_owned(), |claim| format!("node {}", claim.node));
+            let who = match writer {
+                Some(claim) => format!("node {}", claim.node),
+                None => "an unknown client".to_owned(),
+            };
             self.add_breach(transaction, "ONE-1", &format!("{who} wrote after node {} had claimed", claim.node));
         }
         let named =
@@ -184,7 +189,7 @@ impl HistoryChecker<'_> {
         let claims = &self.judgement.claims;
         let deposed = claims.last().is_some_and(|last| last.session != session);
         let writer = claims.iter().rev().find(|claim| claim.session == session);
-        if let Some(writer) = writer.filter(|_| deposed) {
+        if deposed && let Some(writer) = writer {
             *self.judgement.bounced.entry(writer.node).or_default() += 1;
         }
     }

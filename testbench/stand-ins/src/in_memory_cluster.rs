@@ -159,7 +159,9 @@ impl InMemoryCluster {
         for session in self.zookeeper.sessions() {
             self.zookeeper.expire(session);
         }
-        self.led.take().iter().flat_map(|led| &led.running).for_each(JoinHandle::abort);
+        for task in self.led.take().iter().flat_map(|led| &led.running) {
+            task.abort();
+        }
         self.log.resign();
         tokio::time::sleep(A_WHILE).await;
         Ok(())

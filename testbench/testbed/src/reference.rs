@@ -37,7 +37,9 @@ fn assert_help_is_complete(verb: &clap::Command) {
     for argument in verb.get_arguments() {
         assert!(argument.get_help().is_some(), "the help of {verb} does not explain {}", argument.get_id());
     }
-    verb.get_subcommands().for_each(assert_help_is_complete);
+    for subcommand in verb.get_subcommands() {
+        assert_help_is_complete(subcommand);
+    }
 }
 
 /// Checks that the command line is consistent, and that the reference has each of its verbs and flags.

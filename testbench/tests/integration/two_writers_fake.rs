@@ -157,7 +157,9 @@ impl Cluster {
             Fault::Outage => {
                 self.zookeeper.set_reachable(false);
                 let sessions: Vec<SessionId> = self.zookeeper.sessions();
-                sessions.into_iter().for_each(|session| self.zookeeper.expire(session));
+                for session in sessions {
+                    self.zookeeper.expire(session);
+                }
                 tokio::time::sleep(A_WHILE).await;
                 self.zookeeper.set_reachable(true);
             }
@@ -244,7 +246,9 @@ async fn a_topic_of_a_broker_that_a_client_has_deleted_stays_deleted() {
         };
         cluster.led().writer.write(WriteClass::Administrative, decide).await.expect("it is deleted");
         if matches!(fault, Fault::Nothing | Fault::Repair) {
-            cluster.zookeeper.sessions().into_iter().for_each(|session| cluster.zookeeper.release(session));
+            for session in cluster.zookeeper.sessions() {
+                cluster.zookeeper.release(session);
+            }
         }
         cluster.suffer(fault).await;
         assert_eq!(cluster.image().await.topics().id("made"), None, "{fault:?}");
@@ -344,7 +348,9 @@ async fn a_controller_with_other_flags_goes_on_as_the_cluster_was_taken_over() {
         let mut cluster = Cluster::with(Vec::new(), brokers_write).await;
         if !brokers_write {
             // None of the leader's writes arrive, so only the log has what the client was told.
-            cluster.zookeeper.sessions().into_iter().for_each(|session| cluster.zookeeper.hold(session));
+            for session in cluster.zookeeper.sessions() {
+                cluster.zookeeper.hold(session);
+            }
             cluster.by_a_client(What::Retention(2)).await;
         }
         cluster.die().await;

@@ -81,7 +81,9 @@ pub struct ZooKeeperProgram {
 /// Why there is none, and what to install.
 pub fn find_zookeeper(release: ZooKeeperRelease, say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, ServerError> {
     let java = find_java_for_zookeeper_mode(say)?;
-    if let Some(home) = std::env::var_os("ZOOKEEPER_HOME").filter(|_| release == ZooKeeperRelease::default()) {
+    if release == ZooKeeperRelease::default()
+        && let Some(home) = std::env::var_os("ZOOKEEPER_HOME")
+    {
         return from_home(Path::new(&home), &java);
     }
     let jars = maven_jars(&format!("zookeeper-{}", release.version()), &release.artifacts(), say)?;

@@ -170,7 +170,10 @@ pub fn class_path(jars: &[PathBuf]) -> String {
 pub(super) fn target_folder() -> PathBuf {
     let binary = std::env::current_exe().unwrap_or_default();
     let target = binary.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
-    target.map_or_else(std::env::temp_dir, Path::to_path_buf)
+    match target {
+        Some(target) => target.to_path_buf(),
+        None => std::env::temp_dir(),
+    }
 }
 
 #[cfg(test)]
@@ -179,7 +182,9 @@ mod on_files {
 
     fn put(jars: &Path, names: &[&str]) -> Result<(), ServerError> {
         fs::create_dir_all(jars).unwrap();
-        names.iter().for_each(|name| fs::write(jars.join(name), "").unwrap());
+        for name in names {
+            fs::write(jars.join(name), "").unwrap();
+        }
         Ok(())
     }
 

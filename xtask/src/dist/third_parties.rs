@@ -167,7 +167,7 @@ mod on_files {
     fn the_programs_crates_are_listed_with_their_terms_and_those_for_tests_are_not() {
         let crates = list_third_parties(&format!("{}-unknown-linux-musl", std::env::consts::ARCH)).unwrap();
         let sbom: Value = serde_json::from_str(&format_sbom("1.2.3", "", &crates)).unwrap();
-        let has = |name: &str| sbom["components"].as_array().unwrap().iter().any(|it| it["name"] == name);
+        let has = |name: &str| sbom["components"].as_array().unwrap().iter().any(|component| component["name"] == name);
         assert_eq!(["openraft", "mimalloc", "proptest", "zk2kraft-migration"].map(has), [true, true, false, false]);
         let notices = format_notices(&crates);
         assert!(

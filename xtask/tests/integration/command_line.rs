@@ -42,7 +42,7 @@ fn a_stage_that_ci_leaves_out_is_reported_as_not_run() {
     let object: Value =
         serde_json::from_slice(&xtask(&["ci", "--essential", "docs", "arrows", "--json"]).stdout).unwrap();
     let results = Vec::from_iter(
-        object["stages"].as_array().unwrap().iter().map(|it| format!("{} {}", it["stage"], it["result"])),
+        object["stages"].as_array().unwrap().iter().map(|stage| format!("{} {}", stage["stage"], stage["result"])),
     );
     assert_eq!(results, [r#""docs" "not run""#, r#""arrows" "passed""#]);
 }

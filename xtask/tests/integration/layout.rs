@@ -12,7 +12,7 @@ fn a_crate_has_one_integration_program_beside_its_scenarios() {
     let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
     for package in metadata["packages"].as_array().unwrap() {
         let targets = package["targets"].as_array().unwrap().iter();
-        let programs = targets.filter(|it| it["kind"][0] == "test" && it["name"] != "scenarios");
+        let programs = targets.filter(|target| target["kind"][0] == "test" && target["name"] != "scenarios");
         assert!(programs.count() <= 1, "{}: make its tests modules of tests/integration/main.rs", package["name"]);
     }
 }

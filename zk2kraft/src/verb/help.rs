@@ -144,7 +144,9 @@ mod tests {
                 .map(|flag| program.clone().try_get_matches_from(["zk2kraft", verb, flag]).unwrap_err().to_string());
             assert!(short.lines().map(|line| line.len().div_ceil(100).max(1)).sum::<usize>() <= 24, "{short}");
             assert!(everyday.iter().all(|(_, brief)| short.contains(brief)), "{short}");
-            for flag in program.find_subcommand(verb).unwrap().get_arguments().filter(|it| !it.is_hide_set()) {
+            for flag in
+                program.find_subcommand(verb).unwrap().get_arguments().filter(|argument| !argument.is_hide_set())
+            {
                 assert!(whole.contains(&format!("--{}", flag.get_long().unwrap())), "{whole}");
             }
         }

@@ -42,7 +42,7 @@ fn find_commands(path: &Path, found: &mut Vec<String>) {
     }
     let text = fs::read_to_string(path).unwrap();
     let code = text.split("#[cfg(test)]\nmod").next().unwrap().lines();
-    let has_any = |line: &str, words: &[&str]| words.iter().any(|it| line.contains(it));
+    let has_any = |line: &str, words: &[&str]| words.iter().any(|word| line.contains(word));
     let ours = code
         .filter(|line| !line.trim_start().starts_with("//") && has_any(line, &COMMANDS) && !has_any(line, &ALLOWED));
     found.extend(ours.map(|line| format!("{}: {line}", path.display())));

@@ -176,7 +176,8 @@ mod on_files {
         let dir = tempfile::tempdir().unwrap();
         let files = [audit_log_path(dir.path())];
         fs::write(&files[0], r#"{"at_ms":17,"oper"#).unwrap();
-        let results = || read(&files).unwrap().into_iter().map(|it| (it.command, it.result)).collect::<Vec<_>>();
+        let results =
+            || read(&files).unwrap().into_iter().map(|entry| (entry.command, entry.result)).collect::<Vec<_>>();
         let command = || "finalize, accepting BROKER_NOT_ASKED:1".to_owned();
         let work = async {
             assert_eq!(results(), [(command(), None)]);

@@ -328,7 +328,7 @@ mod tests {
         ] {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, format!("super.users=User:admin\n{text}")).unwrap();
-            assert_eq!(read_broker_file(file.path()).is_ok_and(|it| it.has_hidden()), is_taken, "{text}");
+            assert_eq!(read_broker_file(file.path()).is_ok_and(|config| config.has_hidden()), is_taken, "{text}");
         }
     }
 }

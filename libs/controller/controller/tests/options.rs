@@ -25,7 +25,7 @@ fn a_controller_is_found_at_each_listener_that_its_file_names() {
     let at = |host: &str, port, security_protocol| ListenerEndpoint { host: host.into(), port, security_protocol };
     let expected = [("INSIDE".to_owned(), at("localhost", 1, 0)), ("OUTSIDE".to_owned(), at("a", 4, 2))];
     assert_eq!(brokers.relay_endpoints.unwrap().endpoints(), expected.into());
-    assert_eq!(brokers.advertised.values().map(|it| it.host.as_str()).collect::<Vec<_>>(), ["a", "::1"]);
+    assert_eq!(brokers.advertised.values().map(|endpoint| endpoint.host.as_str()).collect::<Vec<_>>(), ["a", "::1"]);
     assert!(brokers.facts.hosts["localhost"].iter().any(IpAddr::is_loopback));
     assert!(serve("zk2kraft.relay.inside=").unwrap().relay_endpoints.is_none());
 }
@@ -34,7 +34,7 @@ fn a_controller_is_found_at_each_listener_that_its_file_names() {
 fn a_relay_may_listen_at_another_address_than_it_advertises() {
     let brokers = serve("zk2kraft.relay.outside=1@lb:4,2@lb:5\nlisteners=CONTROLLER://:3,outside://:7").unwrap();
     let relays = brokers.relay_endpoints.unwrap().listeners;
-    let addresses = relays.values().map(|it| (it.endpoint.port, it.bound_address.as_deref()));
+    let addresses = relays.values().map(|relay| (relay.endpoint.port, relay.bound_address.as_deref()));
     assert!(addresses.eq([(1, None), (4, Some("0.0.0.0:7"))]));
     assert_eq!(brokers.facts.translated_relays, ["OUTSIDE".to_owned()].into());
     assert!(brokers.facts.relay_hosts["OUTSIDE"].contains_key("0.0.0.0"));

@@ -295,7 +295,8 @@ mod tests {
         log.take_snapshot().await.unwrap();
         change(&log, 3, 40).await;
         let newest = log.image();
-        let content = |read: Vec<LogBatch>| read.into_iter().map(|it| (it.base_offset, it.records)).collect::<Vec<_>>();
+        let content =
+            |read: Vec<LogBatch>| read.into_iter().map(|batch| (batch.base_offset, batch.records)).collect::<Vec<_>>();
         let batches = content(log.read(Offset::ZERO, usize::MAX).await.unwrap());
         log.shutdown().await.unwrap();
 
@@ -313,7 +314,7 @@ mod tests {
         let first = at_rest.read(Offset::ZERO, 1).await.unwrap();
         assert_eq!(first.len(), 1);
         for from in [first[0].end_offset, Offset::ZERO, middle, newest.position().end_offset] {
-            let expected = batches.iter().filter(|it| it.0 >= from).take(1).cloned().collect::<Vec<_>>();
+            let expected = batches.iter().filter(|batch| batch.0 >= from).take(1).cloned().collect::<Vec<_>>();
             assert_eq!(content(at_rest.read(from, 1).await.unwrap()), expected, "{from}");
         }
         assert_eq!(content(at_rest.read(Offset::ZERO, usize::MAX).await.unwrap()), batches);

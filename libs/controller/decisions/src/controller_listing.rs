@@ -111,7 +111,8 @@ mod tests {
         for record in image.to_records().unwrap() {
             loaded.replay(&record.record).unwrap();
         }
-        let listed: Vec<_> = loaded.image().cluster().listed_controllers().map(|(id, it)| (id, it.fenced)).collect();
+        let listed: Vec<_> =
+            loaded.image().cluster().listed_controllers().map(|(id, controller)| (id, controller.fenced)).collect();
         assert_eq!(listed, [(FIRST, false)]);
     }
 }

@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn where_a_class_would_decide_only_named_users_are_served() {
-        let principals = |names: &[&str]| names.iter().map(|it| it.parse().unwrap()).collect();
+        let principals = |names: &[&str]| names.iter().map(|name| name.parse().unwrap()).collect();
         let admins = principals(&["User:admin", "Login:root"]);
         let brokers = principals(&["User:kafka", "Login:b"]);
         let mut users = NamedUsers { has_custom_authorizer: false, admins, brokers };

@@ -68,7 +68,8 @@ fn each_topic_that_could_be_made_is_charged_and_one_beyond_the_quota_is_not_made
     };
     let unplaced = NewTopic { replication_factor: 9, ..topic("unplaced") };
     let decided = charged(&cluster(), &[unplaced, topic("first"), topic("second")], &charge);
-    let errors: Vec<_> = decided.answer.iter().map(|it| it.as_ref().err().map(|refused| refused.error)).collect();
+    let errors: Vec<_> =
+        decided.answer.iter().map(|result| result.as_ref().err().map(|refused| refused.error)).collect();
     use KafkaError::*;
     assert_eq!(errors, [Some(InvalidReplicationFactor), None, Some(ThrottlingQuotaExceeded)]);
     assert_eq!((decided.records.len(), paid.into_inner()), (3, vec![2, 2]));
@@ -140,7 +141,8 @@ fn each_topic_is_judged_by_itself() {
 fn one_that_is_refused_keeps_no_other_from_being_made_and_a_name_that_stands_twice_is_made_by_none() {
     let before = cluster();
     let decided = create(&before, &[topic("twice"), topic("orders"), topic("good"), topic("twice")]);
-    let errors: Vec<_> = decided.answer.iter().map(|it| it.as_ref().err().map(|refused| refused.error)).collect();
+    let errors: Vec<_> =
+        decided.answer.iter().map(|result| result.as_ref().err().map(|refused| refused.error)).collect();
     use KafkaError::*;
     assert_eq!(errors, [Some(InvalidRequest), Some(TopicAlreadyExists), None, Some(InvalidRequest)]);
     let after = then(&before, &decided.records);

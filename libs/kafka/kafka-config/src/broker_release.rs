@@ -179,7 +179,7 @@ mod tests {
             ("3", None),
             ("new.est", None),
         ] {
-            assert_eq!(ProtocolVersion::parse(text).map(|it| (it.0, it.1)), expected, "{text}");
+            assert_eq!(ProtocolVersion::parse(text).map(|version| (version.0, version.1)), expected, "{text}");
         }
         assert!(ProtocolVersion(0, 9) < ProtocolVersion::WITH_LEADER_EPOCHS);
     }
@@ -187,7 +187,8 @@ mod tests {
     #[test]
     fn only_releases_between_the_agent_and_3_9_limit_the_metadata_version() {
         use BrokerRelease::{V3_4, V3_5, V3_7, V3_9};
-        let limits = [V3_4, V3_5, V3_7, V3_9].map(|it| it.highest_metadata_version().map(|it| it.to_string()));
+        let limits = [V3_4, V3_5, V3_7, V3_9]
+            .map(|release| release.highest_metadata_version().map(|version| version.to_string()));
         assert_eq!(limits.each_ref().map(Option::as_deref), [None, Some("3.7-IV3"), Some("3.8-IV0"), None]);
     }
 }

@@ -214,7 +214,7 @@ mod tests {
         let sections = parse_file(text).unwrap();
         let written: Vec<_> = sections
             .iter()
-            .flat_map(|(name, modules)| modules.iter().map(move |it| format!("{name}: {}", it.text())))
+            .flat_map(|(name, modules)| modules.iter().map(move |module| format!("{name}: {}", module.text())))
             .collect();
         assert_eq!(
             written,

@@ -123,7 +123,7 @@ mod tests {
         for (what, file, started_with, expected) in rows {
             let file = BrokerConfig::parse(file).unwrap();
             let found = differences(&file, &running(started_with));
-            assert_eq!(found.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), *expected, "{what}");
+            assert_eq!(found.iter().map(|setting| setting.name.as_str()).collect::<Vec<_>>(), *expected, "{what}");
         }
     }
 }

@@ -116,8 +116,8 @@ mod tests {
             znodes: kept
                 .znodes
                 .iter()
-                .filter(|(_, it)| !it.ephemeral)
-                .map(|(path, it)| (path.clone(), it.clone()))
+                .filter(|(_, znode)| !znode.ephemeral)
+                .map(|(path, znode)| (path.clone(), znode.clone()))
                 .collect(),
             ..kept.clone()
         };

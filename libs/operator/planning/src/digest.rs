@@ -159,7 +159,8 @@ mod tests {
             ..Default::default()
         };
         delta.replay(&moved.into()).unwrap();
-        let changed: Vec<_> = FamilyDigest::of(&before, delta.image()).into_iter().filter(|it| !it.same()).collect();
-        assert_eq!(changed.iter().map(|it| it.family.as_str()).collect::<Vec<_>>(), ["configs"], "{changed:?}");
+        let changed: Vec<_> =
+            FamilyDigest::of(&before, delta.image()).into_iter().filter(|digest| !digest.same()).collect();
+        assert_eq!(changed.iter().map(|digest| digest.family.as_str()).collect::<Vec<_>>(), ["configs"], "{changed:?}");
     }
 }

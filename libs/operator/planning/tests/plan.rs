@@ -44,7 +44,7 @@ fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
         let protocol = Some(kafka_config::ProtocolVersion(protocol.0, protocol.1));
         let known = RunbookFacts { old_release, protocol, ..known() };
         let steps = Runbook::of(&known).steps;
-        assert_eq!(steps.iter().filter(|it| it.what.contains("estart each")).count(), restarts, "{steps:#?}");
+        assert_eq!(steps.iter().filter(|step| step.what.contains("estart each")).count(), restarts, "{steps:#?}");
     }
 }
 
@@ -72,7 +72,7 @@ fn a_name_from_zookeeper_is_never_shell_syntax() {
     let host = "a;echo injected;#'$(echo injected)";
     let known = RunbookFacts { addresses: [(1, format!("{host}:9092"))].into(), ..known() };
     let commands = Runbook::of(&known).steps.into_iter().map(|step| step.command);
-    let script: Vec<_> = commands.map(|it| it.to_string()).collect();
+    let script: Vec<_> = commands.map(|command| command.to_string()).collect();
     let script = format!("zk2kraft() {{ printf '%s\\n' \"$@\"; }}\n{}", script.join("\n"));
     let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
     let words = String::from_utf8(output.stdout).unwrap();

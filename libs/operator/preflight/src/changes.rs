@@ -115,7 +115,7 @@ mod tests {
     fn what_only_one_controller_gets_is_shown_with_its_machine() {
         let machine = MachineFacts { changes: vec!["a jar".to_owned()], ..MachineFacts::new("c1", None) };
         let lines = describe_changes(&deployment::setup::example_file(), &[machine]);
-        assert_eq!(Vec::from_iter(lines.iter().filter(|it| it.contains("a jar"))), ["  on c1: a jar"]);
+        assert_eq!(Vec::from_iter(lines.iter().filter(|line| line.contains("a jar"))), ["  on c1: a jar"]);
     }
 
     #[test]

@@ -80,7 +80,7 @@ mod tests {
     fn only_what_remains_is_told() {
         let told = |state| {
             let found = check_remaining_steps(&image(state), AcceptedFindings::default());
-            found.iter().map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()
+            found.iter().map(|finding| (finding.code, finding.subject.to_string())).collect::<Vec<_>>()
         };
         let under_way = told(ZkMigrationState::Migration);
         let expected = [(Code::BrokerAbsent, "broker 3"), (Code::TooFewReplicas, "topic t2")];

@@ -185,7 +185,10 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
         let found = cluster.found("node.id=0").await;
         assert!(codes(&found).contains(&code), "{code:?}: {found:#?}");
         assert!(
-            found.iter().filter(|it| it.severity == Severity::Blocker).all(|it| !it.remedy.is_empty()),
+            found
+                .iter()
+                .filter(|finding| finding.severity == Severity::Blocker)
+                .all(|finding| !finding.remedy.is_empty()),
             "{found:#?}"
         );
     }
@@ -251,7 +254,7 @@ async fn what_others_ran_into_is_found() {
         let make = planted.into_iter().map(|(path, data)| ZkOp::create(path, data, ZkAcl::world_all()));
         cluster.server.foreign(make.collect()).unwrap();
         let found = cluster.found("node.id=0").await;
-        let new: Vec<_> = found.into_iter().filter(|it| !healthy.contains(it)).collect();
+        let new: Vec<_> = found.into_iter().filter(|finding| !healthy.contains(finding)).collect();
         assert!(codes(&new).contains(&code), "{case}: {new:#?}");
     }
 }
@@ -263,11 +266,13 @@ async fn the_metadata_version_must_suit_every_broker() {
     let fits = "3.7-IV3";
     facts.brokers.releases = [(NodeId(0), V3_5), (NodeId(1), V2_1), (NodeId(2), V3_9)].into();
     let found = check_all(&facts);
-    let told = |code| found.iter().filter(|it| it.code == code).map(|it| it.remedy.as_str()).collect::<Vec<_>>();
+    let told = |code| {
+        found.iter().filter(|finding| finding.code == code).map(|finding| finding.remedy.as_str()).collect::<Vec<_>>()
+    };
     assert_eq!(told(Code::MetadataVersion), [format!("set zk2kraft.metadata.version={fits} in the controllers' file")]);
     assert_eq!((told(Code::BrokerTooOld).len(), told(Code::BrokerIdGenerated).len()), (1, 1));
     facts.controllers.metadata_version = MetadataVersion::V3_6_IV1;
-    assert!(check_all(&facts).iter().any(|it| it.cause.contains("several log.dirs")));
+    assert!(check_all(&facts).iter().any(|finding| finding.cause.contains("several log.dirs")));
 }
 
 #[tokio::test(start_paused = true)]
@@ -310,8 +315,9 @@ async fn a_new_disk_is_named_before_the_restart() {
     std::fs::write(old.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=p-qf8ihWRSyLB4e9oPMLgA\n").unwrap();
     let found =
         CapturedCluster::healthy().found(&format!("broker.id=1\nlog.dirs={},{}\n", old.display(), new.display())).await;
-    let named = |it: &&Finding| it.code == Code::LogDirectory && it.remedy.contains(new.to_str().unwrap());
-    assert!(found.iter().any(|it| named(&it)), "{found:#?}");
+    let named =
+        |finding: &&Finding| finding.code == Code::LogDirectory && finding.remedy.contains(new.to_str().unwrap());
+    assert!(found.iter().any(|finding| named(&finding)), "{found:#?}");
 }
 
 /// What keeps brokers from being taken over, by the settings in a broker's file.
@@ -342,12 +348,13 @@ async fn a_broker_that_the_takeover_refuses_is_a_blocker_by_its_file_and_by_its_
         facts.brokers.listeners.clear();
         facts.brokers.files = vec![broker_file(&format!("broker.id=0\n{settings}"))];
         let by_file = check_all(&facts);
-        let found = by_file.iter().find(|it| it.code == code).unwrap_or_else(|| panic!("{settings}: {by_file:#?}"));
+        let found =
+            by_file.iter().find(|finding| finding.code == code).unwrap_or_else(|| panic!("{settings}: {by_file:#?}"));
         assert_eq!((found.severity, found.subject.to_string()), (Severity::Blocker, "server.properties".to_owned()));
         let settings = BrokerSettings::of(facts.brokers.files[0].config.all());
         facts.brokers.settings = [(NodeId(0), settings.clone()), (NodeId(1), settings)].into();
         let live = check_all(&facts);
-        let found: Vec<_> = group_findings(&live).into_iter().filter(|it| it.code == code).collect();
+        let found: Vec<_> = group_findings(&live).into_iter().filter(|finding| finding.code == code).collect();
         assert_matches!(&found[..], [it] if it.describe_subjects() == "broker 0, broker 1", "told once: {found:#?}");
         facts.controllers.procedure = MigrationProcedure::MigrationMode;
         let matters = matches!(code, Code::SettingDiffers | Code::ZnodesOpen | Code::VendorFeature);
@@ -418,7 +425,7 @@ mod on_files {
         let mut refusals = BTreeSet::new();
         let mut starts = 0;
         for (at, (lines, name)) in
-            files.iter().flat_map(|it| ["kafka-3.9.2", "kafka-3.9.2-secure"].map(|name| (it, name))).enumerate()
+            files.iter().flat_map(|file| ["kafka-3.9.2", "kafka-3.9.2-secure"].map(|name| (file, name))).enumerate()
         {
             let backup =
                 ZkBackup::parse(&std::fs::read_to_string(format!("{captured}/{name}.jsonl")).unwrap()).unwrap();
@@ -482,7 +489,8 @@ mod on_files {
         let found =
             gather(&cluster.zookeeper, &controllers(""), Vec::new(), &ChannelSecurity::default()).await.unwrap();
         let image = found.facts.image.as_ref().unwrap();
-        let on_1 = image.topics().all_partitions().find(|(_, it)| it.replicas.contains(&NodeId(1))).unwrap().0;
+        let on_1 =
+            image.topics().all_partitions().find(|(_, partition)| partition.replicas.contains(&NodeId(1))).unwrap().0;
         let replica = format!("{}-{}", image.topics().name(on_1.topic_id).unwrap(), on_1.partition);
         let logs = tempfile::tempdir().unwrap();
         let properties = format!("version=0\nbroker.id=1\ncluster.id={}\n", found.summary.cluster_id);
@@ -497,10 +505,10 @@ mod on_files {
             (Code::StrayReplica, "nobody-0 on broker 1", "delete it afterwards"),
             (Code::StrayReplica, "topic nobody", "zk2kraft tool restore"),
         ] {
-            let is_meant = |it: &&Finding| {
-                it.code == code && it.subject.to_string().ends_with(thing) && it.remedy.contains(remedy)
+            let is_meant = |finding: &&Finding| {
+                finding.code == code && finding.subject.to_string().ends_with(thing) && finding.remedy.contains(remedy)
             };
-            assert!(of_1.iter().any(|it| is_meant(&it)), "{code:?} {thing}: {of_1:#?}");
+            assert!(of_1.iter().any(|finding| is_meant(&finding)), "{code:?} {thing}: {of_1:#?}");
         }
         let of_2 = codes(&cluster.found(&file(2)).await);
         assert!(

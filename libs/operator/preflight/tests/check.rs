@@ -22,6 +22,6 @@ async fn a_backup_without_secrets_can_be_checked_and_its_defect_is_a_blocker() {
     saved.znodes.get_mut("/brokers/topics/audit-log").unwrap().data = "odd".into();
     std::fs::write(&file, saved.to_text()).unwrap();
     let damaged = check_cluster(&request).await.unwrap();
-    assert!(damaged.findings.iter().any(|it| it.code == Code::ZnodeUnreadable), "{:#?}", damaged.findings);
+    assert!(damaged.findings.iter().any(|finding| finding.code == Code::ZnodeUnreadable), "{:#?}", damaged.findings);
     assert!(CheckSummary::of(&damaged).refuse_blockers().is_err());
 }

@@ -187,11 +187,19 @@ mod tests {
     #[test]
     fn sarama_is_served_or_refused_under_the_same_name_and_version() {
         let measurements = read_measurements();
-        let sarama = Vec::from_iter(measurements.iter().filter(|it| it.software.is_some_and(|it| it.0 == "sarama")));
+        let sarama = Vec::from_iter(
+            measurements
+                .iter()
+                .filter(|measurement| measurement.software.is_some_and(|software| software.0 == "sarama")),
+        );
         let has_refused_twin = |served: &Measurement| {
-            sarama.iter().any(|it| it.software == served.software && it.login == served.login && !it.is_served_by_4)
+            sarama.iter().any(|measurement| {
+                measurement.software == served.software
+                    && measurement.login == served.login
+                    && !measurement.is_served_by_4
+            })
         };
-        assert!(sarama.iter().any(|it| it.is_served_by_4 && has_refused_twin(it)));
+        assert!(sarama.iter().any(|measurement| measurement.is_served_by_4 && has_refused_twin(measurement)));
     }
 
     #[test]
@@ -199,7 +207,10 @@ mod tests {
         let measurements = read_measurements();
         for LibrdkafkaFault { reason, remedy, .. } in LIBRDKAFKA_FAULTS {
             let refusal = Kafka4Support::Refused { reason, remedy };
-            assert!(measurements.iter().any(|it| !it.is_served_by_4 && it.predict() == refusal), "{reason}");
+            assert!(
+                measurements.iter().any(|measurement| !measurement.is_served_by_4 && measurement.predict() == refusal),
+                "{reason}"
+            );
         }
     }
 
@@ -207,9 +218,18 @@ mod tests {
     fn the_oldest_served_release_of_each_library_was_measured() {
         let measurements = read_measurements();
         for (name, oldest) in OLDEST_SERVED {
-            let named = measurements.iter().find(|it| it.software.is_some_and(|it| it.0 == name)).unwrap();
-            let is_oldest = |it: &&Measurement| it.client == named.client && parse_release(it.release) == Some(oldest);
-            assert_eq!(measurements.iter().filter(is_oldest).filter(|it| it.is_served_by_4).count(), 4, "{name}");
+            let named = measurements
+                .iter()
+                .find(|measurement| measurement.software.is_some_and(|software| software.0 == name))
+                .unwrap();
+            let is_oldest = |measurement: &&Measurement| {
+                measurement.client == named.client && parse_release(measurement.release) == Some(oldest)
+            };
+            assert_eq!(
+                measurements.iter().filter(is_oldest).filter(|measurement| measurement.is_served_by_4).count(),
+                4,
+                "{name}"
+            );
         }
     }
 

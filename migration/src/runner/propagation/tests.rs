@@ -76,9 +76,13 @@ impl BrokerChannel for RecordedChannel {
         }
         for request in requests {
             let (what, stamp, full) = match &request {
-                BrokerRequest::UpdateMetadata(it) => ("update", it.stamp, it.request_type == RequestType::Full),
-                BrokerRequest::LeaderAndIsr(it) => ("lead", it.stamp, it.request_type == RequestType::Full),
-                BrokerRequest::StopReplica(it) => ("stop", it.stamp, false),
+                BrokerRequest::UpdateMetadata(request) => {
+                    ("update", request.stamp, request.request_type == RequestType::Full)
+                }
+                BrokerRequest::LeaderAndIsr(request) => {
+                    ("lead", request.stamp, request.request_type == RequestType::Full)
+                }
+                BrokerRequest::StopReplica(request) => ("stop", request.stamp, false),
             };
             let full = if full { "everything" } else { "a change" };
             self.say(format!("{what} {receiver}: {full} in epoch {}", stamp.controller.zk_epoch));

@@ -129,7 +129,9 @@ impl Broker {
         for topic in &request.topics {
             for partition in &topic.partitions {
                 let key = (topic.name.to_string(), partition.partition);
-                if let (Some((_, present)), Some(epoch)) = (self.logs.get(&key), partition.leader_epoch) {
+                if let Some((_, present)) = self.logs.get(&key)
+                    && let Some(epoch) = partition.leader_epoch
+                {
                     assert!(epoch >= present.leader_epoch, "stale leader epoch: {key:?} at broker {}", self.id);
                 }
                 self.logs.remove(&key);
@@ -140,7 +142,7 @@ impl Broker {
 
 /// What a broker that was sent everything should report to its clients, computed from the image alone.
 pub(crate) fn cache_of(image: &MetadataImage) -> Cache {
-    let leads = |id: NodeId| image.topics().all_partitions().any(|(_, it)| it.leader == Some(id));
+    let leads = |id: NodeId| image.topics().all_partitions().any(|(_, partition)| partition.leader == Some(id));
     let live =
         image.cluster().brokers().filter(|(id, broker)| !broker.fenced || leads(*id)).map(|(id, broker)| {
             (id, LiveBroker { id, endpoints: broker.endpoints.clone(), rack: broker.rack.clone() })

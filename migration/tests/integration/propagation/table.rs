@@ -511,8 +511,10 @@ fn brokers_that_never_asked_find_the_controller_among_the_brokers() {
     let image = apply(
         &start(),
         &[
-            registered(without_settings, &|it| it.incarnation_id = watched_incarnation(1)),
-            registered(reads_the_log, &|it| it.end_points.extend(["OUTSIDE", "CLIENTS"].map(at_broker))),
+            registered(without_settings, &|registration| registration.incarnation_id = watched_incarnation(1)),
+            registered(reads_the_log, &|registration| {
+                registration.end_points.extend(["OUTSIDE", "CLIENTS"].map(at_broker))
+            }),
         ],
     );
 
@@ -565,7 +567,7 @@ fn a_broker_without_migration_settings_does_not_list_brokers_that_are_down() {
 #[test]
 fn a_fenced_broker_with_migration_settings_is_live_while_it_leads_and_then_its_replicas_are_offline() {
     assert_eq!(after(&[fence(3)]), ["3: close"]);
-    let told = after(&[fence(3), change(1, 1, |it| it.leader = NodeId(1))]);
+    let told = after(&[fence(3), change(1, 1, |record| record.leader = NodeId(1))]);
     let update = told.iter().rfind(|line| line.starts_with("2: update")).unwrap();
     assert!(update.contains("live 1,2,4,5;") && update.contains("a#1-1 leader 1 epoch 6 offline 3"), "{told:?}");
 }
@@ -632,7 +634,7 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
         for (taken, expected) in [(Offset::ZERO, expected), (end, &[][..])] {
             propagator.forget_taken_deletions(&[(NodeId(2), (BrokerEpoch(21), taken))].into());
             propagator.note_claim(controller(9));
-            let stops = |lines: Vec<String>| lines.into_iter().filter(|it| it.contains("stop")).collect::<Vec<_>>();
+            let stops = |lines: Vec<String>| lines.into_iter().filter(|line| line.contains("stop")).collect::<Vec<_>>();
             let expected = expected.iter().map(ToString::to_string).collect();
             assert_eq!(
                 stops(told(&mut propagator)),

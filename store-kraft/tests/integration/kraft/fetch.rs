@@ -16,7 +16,8 @@ fn at_the_start() -> FollowerEnd {
 
 fn segments(dir: &Path) -> Vec<u8> {
     let entries = std::fs::read_dir(dir.join("__cluster_metadata-0")).unwrap().map(|entry| entry.unwrap().path());
-    let mut paths: Vec<PathBuf> = entries.filter(|path| path.extension().is_some_and(|it| it == "log")).collect();
+    let mut paths: Vec<PathBuf> =
+        entries.filter(|path| path.extension().is_some_and(|extension| extension == "log")).collect();
     paths.sort();
     paths.iter().flat_map(|path| std::fs::read(path).unwrap()).collect()
 }
@@ -49,7 +50,9 @@ async fn a_follower_that_fetches_to_the_end_has_the_files_byte_for_byte() {
         let epoch = epoch(&log).await;
         for number in 0..5 {
             let end = log.extent().end_offset.0;
-            log.append(at(epoch, end, (0..7).map(|it| topic(round * 100 + number * 10 + it)).collect())).await.unwrap();
+            log.append(at(epoch, end, (0..7).map(|index| topic(round * 100 + number * 10 + index)).collect()))
+                .await
+                .unwrap();
         }
         log.shutdown().await.unwrap();
     }

@@ -39,7 +39,8 @@ async fn brokers_register_while_a_transaction_is_open_and_survive_a_restart() {
     assert_eq!((misplaced.kind(), misplaced.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied));
     log.append(at(epoch, behind, registration(2, behind))).await.unwrap();
     let image = log.image();
-    let serving = |id| image.cluster().broker(NodeId(id)).is_some_and(|it| !it.fenced && it.is_migrating_zk_broker);
+    let serving =
+        |id| image.cluster().broker(NodeId(id)).is_some_and(|broker| !broker.fenced && broker.is_migrating_zk_broker);
     assert!(serving(1) && serving(2) && image.topics().is_empty() && image.is_free_of_cluster_metadata());
     let last = vec![VersionedRecord::new(ZkMigrationState::Migration.to_record(), 0), end()];
     log.append(within(epoch, TransactionPart::End { batches: 4 }, last)).await.unwrap();

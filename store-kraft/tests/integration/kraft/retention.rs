@@ -241,8 +241,8 @@ async fn a_damaged_snapshot_that_the_log_cannot_replace_is_refused_by_name() {
     log.shutdown().await.unwrap();
     // Now the cache has the newest image, so the controller itself would not need a snapshot.
     KraftLog::open(with_cache()).await.unwrap().shutdown().await.unwrap();
-    let files = std::fs::read_dir(dir.path().join("__cluster_metadata-0")).unwrap().map(|it| it.unwrap().path());
-    for snapshot in files.filter(|path| path.extension().is_some_and(|it| it == "checkpoint")) {
+    let files = std::fs::read_dir(dir.path().join("__cluster_metadata-0")).unwrap().map(|entry| entry.unwrap().path());
+    for snapshot in files.filter(|path| path.extension().is_some_and(|extension| extension == "checkpoint")) {
         std::fs::write(snapshot, b"damaged").unwrap();
     }
     let error = KraftLog::open(with_cache()).await.unwrap_err();

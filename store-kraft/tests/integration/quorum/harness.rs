@@ -229,7 +229,7 @@ pub(crate) async fn reaches(log: &KraftLog, end: Offset) {
 pub(crate) fn log_bytes(data_dir: &Path) -> Vec<u8> {
     let entries = std::fs::read_dir(data_dir.join("__cluster_metadata-0")).unwrap();
     let mut segments: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
-    segments.retain(|path| path.extension().is_some_and(|it| it == "log"));
+    segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     segments.sort();
     segments.iter().flat_map(|path| std::fs::read(path).unwrap()).collect()
 }

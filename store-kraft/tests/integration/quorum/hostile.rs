@@ -35,7 +35,7 @@ async fn overheard(quorum: &mut Quorum, from: NodeId, to: NodeId) -> Vec<u8> {
             // Skip bytes from connections that were already open: they are not a first message.
             if let Some(message) = read_message(&mut stream).await
                 && message.starts_with(&[1, 8, 1])
-                && message.windows(3).any(|it| it == zigzag(from))
+                && message.windows(3).any(|window| window == zigzag(from))
             {
                 break message;
             }
@@ -74,7 +74,7 @@ async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
     let hello = overheard(&mut quorum, others[0], others[1]).await;
     let port = quorum.port_of(others[1]);
     assert!(
-        send(port, &framed(&hello)).await.is_some_and(|it| it[..4] == [1, 9, 1, 0]),
+        send(port, &framed(&hello)).await.is_some_and(|answer| answer[..4] == [1, 9, 1, 0]),
         "as it was overheard, it is taken"
     );
 
@@ -84,16 +84,16 @@ async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
         changed
     };
     let mut other_cluster = hello.clone();
-    let cluster = hello.windows(4).position(|it| it == b"ZcQr").unwrap();
+    let cluster = hello.windows(4).position(|window| window == b"ZcQr").unwrap();
     other_cluster[cluster] = b'Y';
     // The versions are at the start, and the expected controller is at the end.
     let refused = [
         (
             "a newer version alone",
             {
-                let mut it = changed(3, 2);
-                it[4] = 9;
-                it
+                let mut bytes = changed(3, 2);
+                bytes[4] = 9;
+                bytes
             },
             "the other one 2 to 9",
         ),
@@ -101,30 +101,30 @@ async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
         (
             "our own id",
             {
-                let mut it = hello.clone();
-                let at = find(&it, &zigzag(others[0]));
-                it[at..at + 3].copy_from_slice(&zigzag(others[1]));
-                it
+                let mut bytes = hello.clone();
+                let at = find(&bytes, &zigzag(others[0]));
+                bytes[at..at + 3].copy_from_slice(&zigzag(others[1]));
+                bytes
             },
             "have the id",
         ),
         (
             "no member",
             {
-                let mut it = hello.clone();
-                let at = find(&it, &zigzag(others[0]));
-                it[at..at + 3].copy_from_slice(&zigzag(NodeId(3009)));
-                it
+                let mut bytes = hello.clone();
+                let at = find(&bytes, &zigzag(others[0]));
+                bytes[at..at + 3].copy_from_slice(&zigzag(NodeId(3009)));
+                bytes
             },
             "not a member",
         ),
         (
             "another controller is expected",
             {
-                let mut it = hello.clone();
-                let at = it.len() - 3;
-                it[at..].copy_from_slice(&zigzag(NodeId(3009)));
-                it
+                let mut bytes = hello.clone();
+                let at = bytes.len() - 3;
+                bytes[at..].copy_from_slice(&zigzag(NodeId(3009)));
+                bytes
             },
             "not controller 3009",
         ),
@@ -135,12 +135,12 @@ async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
         assert!(text(&answer).contains(reason), "{name}: {}", text(&answer));
     }
     let damaged = {
-        let mut it = framed(&hello);
-        it[20] ^= 1;
-        it
+        let mut bytes = framed(&hello);
+        bytes[20] ^= 1;
+        bytes
     };
     for (name, bytes) in [
-        ("garbage", (0..70_000u32).map(|it| (it * 7919 % 251) as u8).collect::<Vec<_>>()),
+        ("garbage", (0..70_000u32).map(|index| (index * 7919 % 251) as u8).collect::<Vec<_>>()),
         ("a length beyond all limits", [&[0xff; 4][..], &[0; 60]].concat()),
         ("a hello beyond its limit", framed(&vec![1; 5000])),
         ("zeros", vec![0; 64]),
@@ -161,12 +161,12 @@ async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
     drop(leader);
     quorum.stop_all().await;
     let bytes = quorum.bytes();
-    let longest = bytes.values().max_by_key(|it| it.len()).unwrap();
-    assert!(bytes.values().all(|it| it[..] == longest[..it.len()]));
+    let longest = bytes.values().max_by_key(|log| log.len()).unwrap();
+    assert!(bytes.values().all(|log| log[..] == longest[..log.len()]));
 }
 
 fn find(bytes: &[u8], part: &[u8]) -> usize {
-    bytes.windows(part.len()).position(|it| it == part).unwrap()
+    bytes.windows(part.len()).position(|window| window == part).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -138,7 +138,9 @@ async fn what_all_voters_announce_is_known_and_one_that_is_silent_announces_noth
     let all = async {
         loop {
             let now = controllers.next_announcements().await.unwrap();
-            if now.len() == 3 && now.values().all(|it| it.as_ref().is_some_and(|it| it.migration_enabled)) {
+            if now.len() == 3
+                && now.values().all(|answer| answer.as_ref().is_some_and(|announcement| announcement.migration_enabled))
+            {
                 break;
             }
         }

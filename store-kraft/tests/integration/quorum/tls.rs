@@ -103,7 +103,8 @@ async fn a_clients_certificate_from_the_same_authority_is_not_a_voters() {
     let intruder = KraftLog::open(options).await.unwrap();
 
     // A controller stores the directory of each one that it accepts.
-    let is_accepted = || member.quorum().members.iter().any(|it| it.id == NodeId(3002) && it.directory_id.is_some());
+    let is_accepted =
+        || member.quorum().members.iter().any(|voter| voter.id == NodeId(3002) && voter.directory_id.is_some());
     until("she stands for election", || intruder.quorum().epoch.0 > 0 || is_accepted()).await;
     let_elections_pass().await;
     assert!(!is_accepted());

@@ -44,7 +44,8 @@ async fn start_with_faulty_voter(edit: impl Fn(&mut Vec<u8>) + Clone + Send + Sy
     let back = faulty.listens_at().unwrap();
     tokio::spawn(async move {
         while let Ok((mut from, _)) = front.accept().await {
-            let (Ok(mut to), edit) = (TcpStream::connect(back).await, edit.clone()) else { continue };
+            let Ok(mut to) = TcpStream::connect(back).await else { continue };
+            let edit = edit.clone();
             tokio::spawn(async move {
                 let (requests, backward) = from.split();
                 let (answers, onward) = to.split();
@@ -135,7 +136,7 @@ async fn wrong_requests_with_a_right_checksum_harm_only_the_voter_that_gets_them
     let (mut quorum, faulty) = start_with_faulty_voter(move |message| {
         noted.lock().insert((message[..4].to_vec(), message.len() / 16), message.clone());
         if message.starts_with(&REQUEST)
-            && let Ok(turn) = left.try_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
+            && let Ok(turn) = left.try_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1))
         {
             let at = REQUEST.len() + turn % (message.len() - REQUEST.len());
             message[at] ^= 1 << (turn % 3);

@@ -104,10 +104,10 @@ impl RegistrationCounts {
 
     fn count(&mut self, record: &MetadataRecord) {
         match record {
-            MetadataRecord::RegisterBroker(it) => self.0.entry(it.broker_id).or_default().0 += 1,
-            MetadataRecord::FenceBroker(it) => self.0.entry(it.id).or_default().1 += 1,
-            MetadataRecord::BrokerRegistrationChange(it) if it.fenced == 1 => {
-                self.0.entry(it.broker_id).or_default().1 += 1;
+            MetadataRecord::RegisterBroker(registration) => self.0.entry(registration.broker_id).or_default().0 += 1,
+            MetadataRecord::FenceBroker(fencing) => self.0.entry(fencing.id).or_default().1 += 1,
+            MetadataRecord::BrokerRegistrationChange(change) if change.fenced == 1 => {
+                self.0.entry(change.broker_id).or_default().1 += 1;
             }
             _ => {}
         }

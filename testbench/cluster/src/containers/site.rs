@@ -18,7 +18,7 @@ const DOMAIN: &str = "kafka.streaming.svc.cluster.local";
 const CLIENT_LOGIN: &str = "security.protocol=SASL_SSL sasl.mechanism=PLAIN ssl.truststore.type=PEM ssl.truststore.location=/tmp/ca.pem \
     'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"kafka\" password=\"kafka-secret\";'";
 
-const SIGN_REQUESTS: &str = "for it in secrets/*.csr; do openssl x509 -req -in $it -CA ca.pem -CAkey ca.key -copy_extensions copy -out ${it%.csr}.crt; done";
+const SIGN_REQUESTS: &str = "for request in secrets/*.csr; do openssl x509 -req -in $request -CA ca.pem -CAkey ca.key -copy_extensions copy -out ${request%.csr}.crt; done";
 
 /// Where a StatefulSet comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

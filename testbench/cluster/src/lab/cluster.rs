@@ -109,8 +109,11 @@ impl ClusterLayout {
 
     /// The machines of the brokers and of the controllers.
     pub fn hosts(self) -> Vec<&'static str> {
-        let controllers = self.controller_hosts().into_iter().filter(|_| self.is_apart());
-        BROKER_HOSTS.into_iter().take(self.shapes().len()).chain(controllers).collect()
+        let mut hosts: Vec<_> = BROKER_HOSTS.into_iter().take(self.shapes().len()).collect();
+        if self.is_apart() {
+            hosts.extend(self.controller_hosts());
+        }
+        hosts
     }
 
     fn name_protection(self) -> &'static str {

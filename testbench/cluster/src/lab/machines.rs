@@ -33,7 +33,10 @@ pub(super) struct ForwardedNetwork(PathBuf);
 pub fn find_target_folder() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     let target = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
-    target.map_or_else(std::env::temp_dir, Path::to_path_buf)
+    match target {
+        Some(target) => target.to_path_buf(),
+        None => std::env::temp_dir(),
+    }
 }
 
 /// A call of the script.

@@ -62,14 +62,16 @@ impl TestBroker {
             .with("num.io.threads", 2)
             .with("background.threads", 2)
             .with("log.cleaner.dedupe.buffer.size", 4 << 20);
-        setup.broker_settings.iter().for_each(|(key, value)| settings.set(key, value));
+        for (key, value) in setup.broker_settings.iter() {
+            settings.set(key, value);
+        }
         let mut broker = Self {
             id,
             address,
             log_dirs: Vec::new(),
             link,
             settings,
-            java: LOCAL_JMX.map(str::to_owned).into_iter().filter(|_| setup.has_jmx).collect(),
+            java: if setup.has_jmx { LOCAL_JMX.map(str::to_owned).into() } else { Vec::new() },
             zookeeper_mode_release: old_kafka.clone(),
             kraft_mode_release: new_kafka.clone(),
             starts: Cell::new(0),
@@ -78,7 +80,9 @@ impl TestBroker {
             launches: RefCell::default(),
             server: RefCell::default(),
         };
-        (0..setup.log_dirs).for_each(|_| broker.add_log_dir());
+        for _ in 0..setup.log_dirs {
+            broker.add_log_dir();
+        }
         Ok(broker)
     }
 
@@ -106,7 +110,8 @@ impl TestBroker {
     }
 
     fn find_migrated_file(&self) -> Option<PathBuf> {
-        Some(self.folder.join(format!("new-files-{}/server.properties", self.id))).filter(|file| file.exists())
+        let file = self.folder.join(format!("new-files-{}/server.properties", self.id));
+        if file.exists() { Some(file) } else { None }
     }
 
     /// The place of its Java agent.
@@ -166,10 +171,13 @@ impl TestBroker {
     /// Deletes the metadata log that it has kept in KRaft mode, and the ids of several directories. It fails without a
     /// log, because the scenario needs it.
     pub fn forget_metadata(&self) -> Result<(), Failure> {
-        for file in self.log_dirs.iter().filter(|_| self.log_dirs.len() > 1).map(|dir| dir.join("meta.properties")) {
-            let mut properties = Properties::read(&file)?;
-            properties.remove("directory.id");
-            properties.write(&file).map_err(Failure::unwritten(&file))?;
+        if self.log_dirs.len() > 1 {
+            for dir in &self.log_dirs {
+                let file = dir.join("meta.properties");
+                let mut properties = Properties::read(&file)?;
+                properties.remove("directory.id");
+                properties.write(&file).map_err(Failure::unwritten(&file))?;
+            }
         }
         let log = self.log_dirs[0].join(data_directory::on_disk::PARTITION_DIR);
         std::fs::remove_dir_all(&log).map_err(Failure::unwritten(&log))

@@ -46,7 +46,9 @@ impl<'a> TestCluster<'a> {
     pub fn use_migration_settings(&mut self) {
         self.controllers.has_relay = false;
         let voters = self.controllers.voters.to_string();
-        self.brokers.iter_mut().for_each(|broker| set_migration_mode(&mut broker.settings, &voters));
+        for broker in &mut self.brokers {
+            set_migration_mode(&mut broker.settings, &voters);
+        }
     }
 
     /// Starts or restarts the controllers by hand, and waits until one of them leads.
@@ -105,11 +107,9 @@ impl<'a> TestCluster<'a> {
             .with("controller.listener.names", "CONTROLLER")
             .with("controller.quorum.voters", &self.controllers.voters)
             .with("initial.broker.registration.timeout.ms", REGISTRATION_TIMEOUT_MS);
-        broker
-            .settings
-            .iter()
-            .filter(|(key, _)| !key.starts_with("zookeeper."))
-            .for_each(|(key, it)| file.set(key, it));
+        for (key, value) in broker.settings.iter().filter(|(key, _)| !key.starts_with("zookeeper.")) {
+            file.set(key, value);
+        }
         file.write(&broker.kraft_mode_file()).map_err(Failure::unwritten(&broker.kraft_mode_file()))?;
         broker.launch_in_kraft_mode()
     }

@@ -258,20 +258,28 @@ impl TestControllers {
     /// Starts all of them by hand, with these additional flags, without waiting. Those that still run are killed first.
     pub fn launch(&self, flags: &[&str]) -> Result<(), Failure> {
         self.kill();
-        self.ids().try_for_each(|id| self.launch_by_hand(id, flags))
+        for id in self.ids() {
+            self.launch_by_hand(id, flags)?;
+        }
+        Ok(())
     }
 
     /// Kills some of them, unless they have ended, and starts them again.
     pub fn restart(&self, is_chosen: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
-        self.ids().filter(|id| is_chosen(*id)).try_for_each(|id| {
-            self.kill_one(id);
-            self.launch_by_hand(id, &[])
-        })
+        for id in self.ids().filter(|id| is_chosen(*id)) {
+            {
+                self.kill_one(id);
+                self.launch_by_hand(id, &[])
+            }?;
+        }
+        Ok(())
     }
 
     /// Kills all of them (SIGKILL).
     pub fn kill(&self) {
-        self.ids().for_each(|id| self.kill_one(id));
+        for id in self.ids() {
+            self.kill_one(id);
+        }
     }
 
     /// Kills one of them.

@@ -88,7 +88,7 @@ impl TestCluster<'_> {
         self.set_in_file("user", run.run_shell("id -un")?.trim().into())?;
         self.edit_file(&format!("broker-{}.properties", first.id), "broker-{id}.properties")?;
         self.edit_file("\n[settings]", &format!("\n{}[settings]", self.describe_commands()))?;
-        for (key, value) in controllers.settings.iter().filter(|(key, it)| first.settings.get(key) != Some(it)) {
+        for (key, value) in controllers.settings.iter().filter(|(key, value)| first.settings.get(key) != Some(value)) {
             self.set_in_file(&format!("\"{key}\""), value.into())?;
         }
         // Most scenarios have too few brokers for a replica to spare.

@@ -90,7 +90,9 @@ impl<'a> TestCluster<'a> {
     /// Starts all brokers at the same time, and waits until they know each other.
     pub async fn start_brokers(&mut self) -> Result<(), Failure> {
         self.run.step("the brokers start in ZooKeeper mode");
-        self.brokers.iter_mut().try_for_each(TestBroker::launch)?;
+        for broker in &mut self.brokers {
+            broker.launch()?;
+        }
         for broker in &mut self.brokers {
             broker.wait_until_started().await?;
         }
@@ -99,7 +101,9 @@ impl<'a> TestCluster<'a> {
 
     /// Starts these brokers at the same time, and waits until every broker is in sync.
     pub async fn start_together(&mut self, ids: &[usize]) -> Result<(), Failure> {
-        ids.iter().try_for_each(|id| self.brokers[*id].launch())?;
+        for id in ids {
+            self.brokers[*id].launch()?;
+        }
         self.wait_until_in_sync().await
     }
 

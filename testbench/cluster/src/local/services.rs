@@ -73,7 +73,9 @@ impl<'a> TestCluster<'a> {
 
     /// Lets the commands of a verb that was killed end without any effect.
     pub async fn drop_waiting_commands(&self) -> Result<(), Failure> {
-        self.list_requests().iter().try_for_each(ServiceRequest::acknowledge)?;
+        for request in self.list_requests() {
+            request.acknowledge()?;
+        }
         // They hold a lock until they have noticed.
         sleep(Duration::from_secs(1)).await;
         Ok(())
@@ -113,7 +115,9 @@ impl<'a> TestCluster<'a> {
             let has_ended = verb.has_ended();
             let requests = self.list_requests();
             if self.is_shown {
-                verb.take_new_lines().iter().for_each(|line| self.run.lab.shell().print_line(line));
+                for line in verb.take_new_lines() {
+                    self.run.lab.shell().print_line(line);
+                }
             }
             if has_ended {
                 return Ok(false);

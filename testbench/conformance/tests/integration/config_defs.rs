@@ -40,7 +40,10 @@ fn config(html: &str) -> DocumentedConfig {
     };
     // Numbers are followed by the same value in other units, in brackets.
     let default = row("Default").split(" (").next().unwrap();
-    let synonym = Some(row("Server Default Property")).filter(|synonym| *synonym != "null").unwrap_or_default();
+    let synonym = match row("Server Default Property") {
+        "null" => "",
+        synonym => synonym,
+    };
     [name, &row("Type").to_uppercase(), default, row("Valid Values"), synonym].map(str::to_owned)
 }
 

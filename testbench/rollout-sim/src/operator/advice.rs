@@ -46,7 +46,9 @@ pub(super) fn repair(failure: &Failure, world: &mut SimWorld) {
     }
     let has_majority = 2 * CONTROLLER_IDS.iter().filter(|id| world.quorum.has_log(**id)).count() > CONTROLLER_IDS.len();
     if text.contains("move their data directories aside") && !has_majority {
-        world.quorum.machines.values_mut().filter(|machine| !machine.is_off).for_each(SimController::set_log_aside);
+        for machine in world.quorum.machines.values_mut().filter(|machine| !machine.is_off) {
+            machine.set_log_aside();
+        }
     }
     for id in BROKER_IDS {
         let says = |words: &str| text.contains(&words.replace("ID", &id.to_string()));
@@ -63,7 +65,9 @@ pub(super) fn repair(failure: &Failure, world: &mut SimWorld) {
         }
         broker.has_new_release |= says("put back the drop-in for bID:/file") && broker.state.unused_file.is_some();
         if says("make the same edit in bID:/file") {
-            broker.edits.clone().iter().filter(|key| says(key)).for_each(|key| broker.append_line(&format!("{key}=1")));
+            for key in broker.edits.clone().iter().filter(|key| says(key)) {
+                broker.append_line(&format!("{key}=1"));
+            }
         }
         if says("put back the line that bID:/copies/server.properties has") {
             broker.state.file =

@@ -138,7 +138,10 @@ impl SimOperator<'_> {
             () = watch_silence => Ok(false),
             result = Box::pin(self.run(command, &ports)) => result,
         };
-        note(result.as_ref().map_or_else(|failure| format!("fails: {failure:#}"), |_| "ends".to_owned()));
+        match &result {
+            Ok(_) => note("ends".to_owned()),
+            Err(failure) => note(format!("fails: {failure:#}")),
+        }
         let has_steps = result.as_ref().is_err_and(|failure| failure.exit() == ExitStatus::AwaitsOperator);
         // Now and then the steps have waited for a review, and the command is run again first.
         if has_steps && self.world.borrow_mut().random.u8(..4) > 0 {
@@ -158,7 +161,7 @@ impl SimOperator<'_> {
                     .brokers
                     .iter()
                     .take(2)
-                    .filter(|(_, it)| it.has_replicas)
+                    .filter(|(_, broker)| broker.has_replicas)
                     .map(|(id, _)| NodeId(*id))
                     .collect()
             }

@@ -58,7 +58,7 @@ impl PreparedSwitch for SimSwitch<'_> {
 #[async_trait(?Send)]
 impl BrokerServers for SimPorts<'_> {
     fn list_brokers(&self) -> Vec<NodeId> {
-        self.world.borrow().brokers.iter().filter(|(_, it)| it.is_listed).map(|(id, _)| NodeId(*id)).collect()
+        self.world.borrow().brokers.iter().filter(|(_, broker)| broker.is_listed).map(|(id, _)| NodeId(*id)).collect()
     }
 
     fn unlist_broker(&self, id: NodeId) -> Result<(), Failure> {

@@ -29,7 +29,7 @@ impl ClusterInspector for SimPorts<'_> {
             let registered = world.list_in_zookeeper();
             Ok(ZooKeeperState {
                 has_migration,
-                controller: registered.first().copied().map(NodeId).filter(|_| !has_migration),
+                controller: if has_migration { None } else { registered.first().copied().map(NodeId) },
                 registered: registered.into_iter().map(NodeId).collect(),
             })
         })

@@ -48,10 +48,9 @@ impl ActiveController for SimPorts<'_> {
         self.call("take_over", |world| {
             let report = check_takeover(world)?;
             if world.quorum.phase == LogPhase::Waiting {
-                world
-                    .brokers
-                    .values_mut()
-                    .for_each(|broker| _ = broker.registration.take_if(|registration| registration.heard.is_none()));
+                for broker in world.brokers.values_mut() {
+                    _ = broker.registration.take_if(|registration| registration.heard.is_none());
+                }
                 match order.trial_seconds {
                     Some(_) => world.quorum.roll_back(),
                     None => world.quorum.phase = LogPhase::InCharge,

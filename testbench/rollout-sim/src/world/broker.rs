@@ -125,9 +125,9 @@ impl SimBroker {
 
     /// Whether the process that runs is the one that is registered.
     pub(crate) fn is_serving(&self) -> bool {
-        self.registration
-            .zip(self.process)
-            .is_some_and(|(it, process)| it.heard.is_some() && it.process.number == process.number)
+        self.registration.zip(self.process).is_some_and(|(registration, process)| {
+            registration.heard.is_some() && registration.process.number == process.number
+        })
     }
 
     pub(crate) fn is_in_sync(&self) -> bool {
@@ -280,7 +280,8 @@ impl SimBroker {
                 self.state.unused_file = Some(UnusedFile { location: format!("{}.own", self.state.location), file });
             }
             Some(SwitchStep::RemoveKraftFile) => {
-                (self.state.file, self.state.unused_file) = (self.own_file().clone(), None)
+                self.state.file = self.own_file().clone();
+                self.state.unused_file = None;
             }
             Some(SwitchStep::ForgetWrittenFile) => self.state.kraft_file = None,
             Some(SwitchStep::Start) | None => {

@@ -31,7 +31,7 @@ impl SimWorld {
         }
         let topic_id = TopicId(Uuid::from_u64_pair(1, 1));
         let replicas: Vec<_> =
-            self.brokers.iter().filter(|(_, it)| it.has_replicas).map(|(id, _)| NodeId(*id)).collect();
+            self.brokers.iter().filter(|(_, broker)| broker.has_replicas).map(|(id, _)| NodeId(*id)).collect();
         let isr: Vec<_> = replicas.iter().copied().filter(|id| self.brokers[&id.0].is_in_sync()).collect();
         let mut records: Vec<MetadataRecord> = vec![
             self.quorum.phase.to_state().to_record().into(),
@@ -46,13 +46,13 @@ impl SimWorld {
             }
             .into(),
         ];
-        for (id, it) in self.brokers.iter().filter_map(|(id, broker)| Some((*id, broker.registration?))) {
+        for (id, registration) in self.brokers.iter().filter_map(|(id, broker)| Some((*id, broker.registration?))) {
             records.push(
                 RegisterBrokerRecord {
                     broker_id: NodeId(id),
-                    broker_epoch: BrokerEpoch(it.process.number),
-                    is_migrating_zk_broker: it.process.mode != ProcessMode::Kraft,
-                    fenced: it.heard.is_none(),
+                    broker_epoch: BrokerEpoch(registration.process.number),
+                    is_migrating_zk_broker: registration.process.mode != ProcessMode::Kraft,
+                    fenced: registration.heard.is_none(),
                     ..Default::default()
                 }
                 .into(),
@@ -61,7 +61,9 @@ impl SimWorld {
         let mut last = self.last_image.borrow_mut();
         if last.0 != records {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            records.iter().try_for_each(|record| delta.replay(record)).map_err(Failure::from_error)?;
+            for record in &records {
+                delta.replay(record).map_err(Failure::from_error)?;
+            }
             *last = (records, delta.apply(Position::START, TimestampMs(0)));
         }
         Ok(last.1.clone())
@@ -113,7 +115,7 @@ impl SimWorld {
             lag_records: None,
             silent_ms: quorum.is_following(*id).then_some(0),
         };
-        let leader = quorum.leader.filter(|_| quorum.is_following(id));
+        let leader = if quorum.is_following(id) { quorum.leader } else { None };
         Ok(StatusReport {
             migration_state: phase.to_state(),
             finalized: phase >= LogPhase::Finalized,

@@ -150,7 +150,7 @@ impl SimWorld {
     pub(crate) fn list_in_zookeeper(&self) -> BTreeSet<i32> {
         self.brokers
             .iter()
-            .filter(|(_, it)| it.registered_mode().is_some_and(|mode| mode != ProcessMode::Kraft))
+            .filter(|(_, broker)| broker.registered_mode().is_some_and(|mode| mode != ProcessMode::Kraft))
             .map(|(id, _)| *id)
             .collect()
     }
@@ -159,7 +159,7 @@ impl SimWorld {
     pub(crate) fn describe_absent(&self) -> Vec<String> {
         self.brokers
             .iter()
-            .filter(|(_, it)| it.has_replicas && !it.is_in_sync())
+            .filter(|(_, broker)| broker.has_replicas && !broker.is_in_sync())
             .map(|(id, _)| format!("broker {id} is absent"))
             .collect()
     }
@@ -187,7 +187,7 @@ impl SimWorld {
         if was_needed
             && !self.accepts_pauses
             && let Some((other, _)) =
-                self.brokers.iter().find(|(other, it)| **other != id && it.is_down_by_us && it.has_replicas)
+                self.brokers.iter().find(|(other, broker)| **other != id && broker.is_down_by_us && broker.has_replicas)
         {
             self.violate(
                 RolloutRule::OneBrokerAtATime,
@@ -216,7 +216,9 @@ impl SimWorld {
         for (_, delivery) in self.late_switches.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>() {
             _ = self.deliver(delivery);
         }
-        self.brokers.values_mut().for_each(SimBroker::advance_switch);
+        for broker in self.brokers.values_mut() {
+            broker.advance_switch();
+        }
         self.advance_registrations();
         let are_all_ready = self
             .brokers

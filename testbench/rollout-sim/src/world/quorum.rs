@@ -126,17 +126,18 @@ impl SimQuorum {
             }
         }
         let following: Vec<_> = CONTROLLER_IDS.into_iter().filter(|id| self.is_following(*id)).collect();
-        let leader = self
-            .leader
-            .filter(|id| following.contains(id))
-            .or(following.first().copied())
-            .filter(|_| 2 * following.len() > self.voters.len());
+        let has_majority = 2 * following.len() > self.voters.len();
+        let leader = match self.leader {
+            _ if !has_majority => None,
+            Some(leader) if following.contains(&leader) => Some(leader),
+            _ => following.first().copied(),
+        };
         if leader != self.leader {
             self.leader = leader;
             self.renewals = PermitRenewals::default();
         }
         let has_kafka_leader = self.has_kafka_leader();
-        for (id, machine) in self.machines.iter_mut().filter(|(_, it)| !it.is_off) {
+        for (id, machine) in self.machines.iter_mut().filter(|(_, machine)| !machine.is_off) {
             match machine.data_dir {
                 Ours if leader.is_some() && following.contains(id) => {
                     machine.log = Some((self.number, self.phase));

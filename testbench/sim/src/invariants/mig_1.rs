@@ -43,18 +43,15 @@ impl SimInvariant for OneWriter {
                 let Some((_, version)) = step.before.epoch else {
                     return Err(Failure::failed(format!("node {} wrote where no controller epoch is", writer.0)));
                 };
-                match self.claims.get(&version.0) {
-                    Some(claimant) if *claimant == writer => Ok(()),
-                    claimant => Err(Failure::failed(format!(
-                        "session {} of node {} wrote under version {version} of /controller_epoch, which was claimed by {}",
-                        writer.1,
-                        writer.0,
-                        claimant.map_or_else(
-                            || "none of our controllers".to_owned(),
-                            |(node, session)| format!("session {session} of node {node}")
-                        ),
-                    ))),
-                }
+                let claimant = match self.claims.get(&version.0) {
+                    Some(claimant) if *claimant == writer => return Ok(()),
+                    Some((node, session)) => format!("session {session} of node {node}"),
+                    None => "none of our controllers".to_owned(),
+                };
+                let (node, session) = writer;
+                Err(Failure::failed(format!(
+                    "session {session} of node {node} wrote under version {version} of /controller_epoch, which was claimed by {claimant}"
+                )))
             }
         }
     }

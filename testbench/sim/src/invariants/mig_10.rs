@@ -59,7 +59,8 @@ impl SimInvariant for MultiFollowsPlan {
         if step.by.is_none() {
             self.disturbed = true;
         }
-        let (Some(before), Some(after)) = (step.before.marker(), step.after.marker()) else { return Ok(()) };
+        let Some(before) = step.before.marker() else { return Ok(()) };
+        let Some(after) = step.after.marker() else { return Ok(()) };
         if step.kind == MultiKind::Claim && synced(before) && synced(after) && place(before) != place(after) {
             return Err(Failure::failed(format!(
                 "a claim moved the chain from {:?} to {:?}",
@@ -70,13 +71,16 @@ impl SimInvariant for MultiFollowsPlan {
         if step.kind != MultiKind::Chain || self.disturbed || !synced(before) || !synced(after) {
             return Ok(());
         }
-        let (Some(from), Some(to)) = (&before.chain, &after.chain) else { return Ok(()) };
+        let Some(from) = &before.chain else { return Ok(()) };
+        let Some(to) = &after.chain else { return Ok(()) };
         let end = to.batch_end.unwrap_or(after.position.end_offset);
         if end == before.position.end_offset {
             // Old notifications are removed.
             return Ok(());
         }
-        let (Some(image), Some(next)) = ((step.image_at)(before.position.end_offset), (step.image_at)(end)) else {
+        let image = (step.image_at)(before.position.end_offset);
+        let next = (step.image_at)(end);
+        let Some((image, next)) = image.zip(next) else {
             return Err(Failure::failed(format!(
                 "a batch goes from {} to {end}, but the log has no such batch",
                 before.position
@@ -96,7 +100,11 @@ impl SimInvariant for MultiFollowsPlan {
                 && plan.get(first..last).is_some_and(|ops| ops.iter().map(String::as_str).eq(written.iter().copied()))
         };
         let known = if from.batch_end.is_some() { Some(from.notify) } else { to.batch_end.map(|_| to.notify) };
-        if known.map_or_else(|| fits(false) || fits(true), fits) {
+        let does_fit = match known {
+            Some(notify) => fits(notify),
+            None => fits(false) || fits(true),
+        };
+        if does_fit {
             return Ok(());
         }
         Err(Failure::failed(format!(

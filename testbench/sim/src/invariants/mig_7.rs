@@ -24,13 +24,15 @@ impl SimInvariant for MonotonicEpochs {
         }
         let before = step.before;
         let after = step.after;
-        if let (Some((from, _)), Some((to, _))) = (before.epoch, after.epoch)
+        if let Some((from, _)) = before.epoch
+            && let Some((to, _)) = after.epoch
             && to < from
         {
             return Err(Failure::failed(format!("/controller_epoch went from {from} to {to}")));
         }
         let kraft = |controller: &Option<_>| (*controller).and_then(|(_, epoch)| epoch);
-        if let (Some(from), Some(to)) = (kraft(&before.controller), kraft(&after.controller))
+        if let Some(from) = kraft(&before.controller)
+            && let Some(to) = kraft(&after.controller)
             && to < from
         {
             return Err(Failure::failed(format!("the KRaft epoch in /controller went from {from} to {to}")));

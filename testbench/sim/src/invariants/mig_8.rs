@@ -22,7 +22,10 @@ impl SimInvariant for GovernedIsKept {
     }
 
     fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
-        let Some((node, _)) = step.by.filter(|_| step.kind != MultiKind::Barrier) else { return Ok(()) };
+        if step.kind == MultiKind::Barrier {
+            return Ok(());
+        }
+        let Some((node, _)) = step.by else { return Ok(()) };
         let copied = step.log.state() == ZkMigrationState::Migration;
         if copied && step.before.is_governed_elsewhere(step.voters) {
             return Err(Failure::failed(format!(

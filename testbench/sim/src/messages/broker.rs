@@ -201,8 +201,10 @@ impl SimBroker {
         let log = self.logs.entry(place.clone()).or_insert_with(empty);
         let before = run.replicas.remove(place).and_then(|replica| replica.leadership);
         let leadership = (state.leader == self.id).then(|| {
-            let same = before.filter(|_| state.leader_epoch == known_epoch);
-            let mut leadership = same.unwrap_or_else(|| LeaderState::begin(state, log, Instant::now()));
+            let mut leadership = match before {
+                Some(same) if state.leader_epoch == known_epoch => same,
+                _ => LeaderState::begin(state, log, Instant::now()),
+            };
             leadership.proposal = None;
             leadership
         });
@@ -212,7 +214,9 @@ impl SimBroker {
 
     pub(super) fn delete(&mut self, place: &PartitionKey) {
         self.logs.remove(place);
-        self.run.iter_mut().for_each(|run| drop(run.replicas.remove(place)));
+        if let Some(run) = &mut self.run {
+            run.replicas.remove(place);
+        }
     }
 
     /// Applies what it has read of the metadata log, once it has reached its end (`BrokerMetadataPublisher`). Replicas
@@ -224,8 +228,8 @@ impl SimBroker {
         else {
             return;
         };
-        let eligible = image.cluster().brokers().filter(|(_, it)| !it.fenced && !it.in_controlled_shutdown);
-        run.metadata.eligible = eligible.map(|(id, it)| (id.0, it.epoch.0)).collect();
+        let eligible = image.cluster().brokers().filter(|(_, broker)| !broker.fenced && !broker.in_controlled_shutdown);
+        run.metadata.eligible = eligible.map(|(id, broker)| (id.0, broker.epoch.0)).collect();
         let before = run.image.replace(image.clone()).as_ref().map(partitions_of).unwrap_or_default();
         let mut own = partitions_of(&image);
         own.retain(|_, state| state.replicas.contains(&self.id));
@@ -233,7 +237,9 @@ impl SimBroker {
             own.get(*place).is_none_or(|own_log| own_log.topic_id != log.topic_id)
         };
         let strays: Vec<_> = self.logs.iter().filter(is_stray).map(|(place, _)| place.clone()).collect();
-        strays.iter().for_each(|place| self.delete(place));
+        for place in &strays {
+            self.delete(place);
+        }
         for (place, state) in own.iter().filter(|(place, state)| before.get(*place) != Some(state)) {
             // A replica that is offline, or knows better, stays as it is.
             _ = self.apply(place, state, true);

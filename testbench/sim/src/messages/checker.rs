@@ -193,7 +193,9 @@ impl MessageChecker {
 
     /// Excuses losses in the partitions that are chosen, by their name and by whether a replica is exposed.
     pub(super) fn excuse_where(&mut self, is_chosen: impl Fn(&PartitionKey, bool) -> bool) {
-        for (_, ledger) in self.ledgers.iter_mut().filter(|(place, it)| is_chosen(place, !it.exposed.is_empty())) {
+        for (_, ledger) in
+            self.ledgers.iter_mut().filter(|(place, ledger)| is_chosen(place, !ledger.exposed.is_empty()))
+        {
             ledger.excuse();
             self.has_excused = true;
         }
@@ -220,7 +222,8 @@ impl MessageChecker {
     }
 
     pub(super) fn note_producer_ids(&mut self, broker: i32, block: Range<i64>) {
-        let mut earlier = self.producer_ids.iter().filter(|(_, it)| it.start < block.end && block.start < it.end);
+        let mut earlier =
+            self.producer_ids.iter().filter(|(_, other)| other.start < block.end && block.start < other.end);
         if let Some((other, _)) = earlier.next() {
             self.report(MessageRule::ProducerIdTwice, format!("broker {broker} gets {block:?}, as broker {other} did"));
         }
@@ -245,7 +248,11 @@ impl MessageChecker {
         }
         let is_asked_for = self.proposed.contains(&(was.topic_id, *number, was.partition_epoch));
         let sound = was.isr.iter().find(|id| !is.isr.contains(id) && !self.suspects.contains_key(id));
-        if let Some(id) = sound.filter(|_| is.isr.len() < min_in_sync(topic) && !is_asked_for && !may_fall) {
+        if let Some(id) = sound
+            && is.isr.len() < min_in_sync(topic)
+            && !is_asked_for
+            && !may_fall
+        {
             self.report(
                 MessageRule::BelowMinimum,
                 format!("broker {id} works, and is removed from the ISR of {topic}-{number}"),
@@ -372,7 +379,9 @@ impl SimCluster {
                 && !is_out(&id, place)
                 && others.count() < least
         });
-        if let Some(((topic, number), _)) = needy.filter(|_| !self.judge.halted.contains_key(&id)) {
+        if let Some(((topic, number), _)) = needy
+            && !self.judge.halted.contains_key(&id)
+        {
             let how =
                 format!("broker {id} may restart, although {topic}-{number} has too few other replicas that work");
             self.judge.report(MessageRule::BelowMinimum, how);
@@ -400,9 +409,11 @@ impl SimCluster {
         self.follow_brokers();
         let mut is_healthy = None;
         let mut is_healthy = || {
-            let active =
-                leader.and_then(|(_, node)| node.controller()).filter(|_| self.judge.holder == RoleHolder::Quorum);
-            *is_healthy.get_or_insert_with(|| active.is_some_and(|controller| controller.health().unfit.is_none()))
+            *is_healthy.get_or_insert_with(|| {
+                let active = leader.and_then(|(_, node)| node.controller());
+                self.judge.holder == RoleHolder::Quorum
+                    && active.is_some_and(|controller| controller.health().unfit.is_none())
+            })
         };
         let observations: Vec<_> = (self.judge.decided.iter())
             .map(|(place, state)| {
@@ -414,7 +425,9 @@ impl SimCluster {
                 (place.clone(), PartitionObservation { state: state.clone(), working, is_neglected, has_recovered })
             })
             .collect();
-        observations.iter().for_each(|(place, seen)| self.judge.follow_partition(place, seen));
+        for (place, seen) in &observations {
+            self.judge.follow_partition(place, seen);
+        }
         // Two controllers may choose two leaders. The overruling must then name the partition, or keep its messages.
         if !self.has_two_controllers {
             self.look_up_acknowledged();
@@ -440,7 +453,8 @@ impl SimCluster {
     fn look_up_acknowledged(&mut self) {
         for SimBroker { id, run, logs, .. } in self.brokers.values_mut() {
             for (place, replica) in run.iter_mut().filter(|run| run.is_serving).flat_map(|run| &mut run.replicas) {
-                let (Some(leadership), Some(log)) = (&mut replica.leadership, logs.get(place)) else { continue };
+                let Some(leadership) = &mut replica.leadership else { continue };
+                let Some(log) = logs.get(place) else { continue };
                 let Some(ledger) = self.judge.ledgers.get(place) else { continue };
                 let from = std::mem::replace(&mut leadership.judged, ledger.acknowledged.len());
                 let owed = ledger.acknowledged[from..]

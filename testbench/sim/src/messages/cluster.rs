@@ -170,7 +170,9 @@ impl SimCluster {
         broker.run = None;
         broker.starts_at = Instant::now() + downtime;
         if is_clean {
-            broker.logs.values_mut().for_each(|log| log.synced = log.end());
+            for log in broker.logs.values_mut() {
+                log.synced = log.end();
+            }
             self.end_session(id);
         }
     }
@@ -199,9 +201,8 @@ impl SimCluster {
                     registered.inspect_err(|_| self.net.zookeeper.expire(inner.session_id())).ok()?;
                     Some((self.net.zookeeper.node(&znode.path)?.stat.czxid, inner))
                 };
-                let (Some((epoch, inner)), Some(run)) = (registering.now_or_never().flatten(), &mut broker.run) else {
-                    return;
-                };
+                let Some((epoch, inner)) = registering.now_or_never().flatten() else { return };
+                let Some(run) = &mut broker.run else { return };
                 run.epoch = epoch;
                 run.is_serving = true;
                 broker.session = Some(BrokerZkSession { inner, run: broker.runs, heard: Instant::now() });
@@ -215,7 +216,9 @@ impl SimCluster {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
         broker.disks[disk].failed_at = Some(Instant::now());
         for (place, _) in broker.logs.iter().filter(|(_, log)| log.disk == disk) {
-            broker.run.iter_mut().for_each(|run| drop(run.replicas.remove(place)));
+            if let Some(run) = &mut broker.run {
+                run.replicas.remove(place);
+            }
             self.judge.expose(place, id);
         }
         if broker.session.is_some() {
@@ -251,12 +254,17 @@ impl SimCluster {
         let Some(broker) = self.brokers.get_mut(&id).filter(|broker| broker.awake().is_some()) else { return };
         broker.publish_metadata();
         if self.rounds.is_multiple_of(SYNCED_EVERY) {
-            broker.logs.values_mut().for_each(|log| log.synced = log.end());
+            for log in broker.logs.values_mut() {
+                log.synced = log.end();
+            }
         }
         let Some(run) = broker.run.as_mut().filter(|run| run.is_serving) else { return };
-        (0..self.new_producers).for_each(|_| _ = run.producer_ids.hand_out());
+        for _ in 0..self.new_producers {
+            _ = run.producer_ids.hand_out();
+        }
         for (place, replica) in &mut run.replicas {
-            let (Some(leadership), Some(log)) = (&mut replica.leadership, broker.logs.get_mut(place)) else { continue };
+            let Some(leadership) = &mut replica.leadership else { continue };
+            let Some(log) = broker.logs.get_mut(place) else { continue };
             let state = &replica.state;
             let min_in_sync = min_in_sync(&place.0);
             leadership.shrink(state, log, Instant::now());

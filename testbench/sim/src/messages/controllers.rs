@@ -189,7 +189,10 @@ impl SimControllers {
                     let controller = started.get_or_init(|| Arc::new(controller));
                     tokio::select! {
                         biased;
-                        over = controller.wait_until_over() => over.map_or_else(|failure| failure.what().to_owned(), |ending| format!("{ending:?}")),
+                        over = controller.wait_until_over() => match over {
+                            Ok(ending) => format!("{ending:?}"),
+                            Err(failure) => failure.what().to_owned(),
+                        },
                         failure = controller.wait_until_ended() => failure.what().to_owned(),
                     }
                 }
@@ -217,7 +220,9 @@ impl SimControllers {
     }
 
     pub(super) fn kill_all(&mut self, downtime: Duration) {
-        VOTERS.into_iter().for_each(|id| self.kill(id, downtime));
+        for id in VOTERS {
+            self.kill(id, downtime);
+        }
     }
 
     fn end_sessions(&self, id: NodeId) {
@@ -250,14 +255,17 @@ impl SimControllers {
                 self.start(id);
             }
         }
-        let awake: Vec<_> = self.nodes.iter().filter(|(_, it)| !it.process.is_paused()).map(|(id, _)| *id).collect();
+        let awake: Vec<_> =
+            self.nodes.iter().filter(|(_, node)| !node.process.is_paused()).map(|(id, _)| *id).collect();
         let leader = self.quorum.leader().leader;
         let has_majority = awake.len() > VOTERS.len() / 2;
         if has_majority && leader.is_some_and(|id| awake.contains(&id)) {
             self.leaderless_since = Instant::now();
         } else if self.leaderless_since.elapsed() >= ELECTED_AFTER {
             self.quorum.vacate();
-            if let Some(id) = draw_one(&mut self.random, &awake).filter(|_| has_majority) {
+            if let Some(id) = draw_one(&mut self.random, &awake)
+                && has_majority
+            {
                 let epoch = self.quorum.elect(id).epoch;
                 self.net.state().trace.add_event(format_args!("controller {id} leads in epoch {epoch}"));
             }

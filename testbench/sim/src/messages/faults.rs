@@ -136,9 +136,12 @@ impl FaultInjector {
             cluster.end_run(id, false, draw_seconds(&mut random, 0, 150));
         }
         let share = random.pick([20, 40, 100]);
-        let chosen = FAULTS.into_iter().filter(|_| random.draw_chance(share));
-        let mut repertoire: Vec<_> =
-            chosen.flat_map(|(fault, name, weight)| std::iter::repeat_n((fault, name), weight)).collect();
+        let mut repertoire = Vec::new();
+        for (fault, name, weight) in FAULTS {
+            if random.draw_chance(share) {
+                repertoire.extend(std::iter::repeat_n((fault, name), weight));
+            }
+        }
         // With protocol 2.8 each new leader creates a topic for its proof, about which brokers ask the paused one. A
         // draw hardly ever pauses leaders often enough for that.
         if seed % 20 == 11 {
@@ -266,7 +269,11 @@ impl FaultInjector {
             // Until the log knows the directory of each replica, Kafka's broker would shut down instead.
             FaultKind::FailedDisk if !unknown_assignments(broker).directories.is_empty() => return None,
             FaultKind::FailedDisk => cluster.fail_disk(id, self.random.pick([0, 1])),
-            FaultKind::LostSessions => cluster.brokers.values_mut().for_each(|broker| broker.reaches_zookeeper = false),
+            FaultKind::LostSessions => {
+                for broker in cluster.brokers.values_mut() {
+                    broker.reaches_zookeeper = false;
+                }
+            }
             FaultKind::OneWayCut => {
                 let is_outgoing = self.random.draw_chance(50);
                 for other in VOTERS.map(|id| id.0) {
@@ -295,7 +302,11 @@ impl FaultInjector {
         let ActiveIncident { fault, node, .. } = *incident;
         let broker = cluster.brokers.get_mut(&node);
         match (fault, broker) {
-            (FaultKind::PausedBroker, Some(broker)) => broker.run.iter().for_each(|run| run.process.wake()),
+            (FaultKind::PausedBroker, Some(broker)) => {
+                if let Some(run) = &broker.run {
+                    run.process.wake();
+                }
+            }
             (FaultKind::FailedDisk, Some(broker)) if broker.disks.iter().any(|disk| disk.failed_at.is_some()) => {
                 cluster.restart(node, None, draw_seconds(&mut self.random, 1, 10));
             }
@@ -304,16 +315,25 @@ impl FaultInjector {
                 cluster.end_run(node, true, Duration::ZERO);
             }
             (FaultKind::LostSessions, _) => {
-                cluster.brokers.values_mut().for_each(|broker| broker.reaches_zookeeper = true)
+                for broker in cluster.brokers.values_mut() {
+                    broker.reaches_zookeeper = true;
+                }
             }
             (FaultKind::OneWayCut, _) => cluster.wires.unblock(node),
             (FaultKind::PausedLeader, _) => {
-                controllers.nodes.iter().filter(|(id, _)| id.0 == node).for_each(|(_, it)| it.process.wake());
+                for (_, paused) in controllers.nodes.iter().filter(|(id, _)| id.0 == node) {
+                    paused.process.wake();
+                }
             }
             (FaultKind::LostZooKeeper, _) => controllers.set_zookeeper_link(NodeLink::Up),
             (FaultKind::RestoredZooKeeper, _) => {
-                let Some(backup) = self.backup.take().filter(|_| is_in_step(cluster, controllers)) else { return };
-                cluster.brokers.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| cluster.end_session(id));
+                let Some(backup) = self.backup.take() else { return };
+                if !is_in_step(cluster, controllers) {
+                    return;
+                }
+                for id in cluster.brokers.keys().copied().collect::<Vec<_>>() {
+                    cluster.end_session(id);
+                }
                 cluster.net.zookeeper.restore(&backup);
                 cluster.judge.was_restored = true;
                 return cluster.net.state().trace.count(RESTORE, "every session has ended");

@@ -134,7 +134,8 @@ impl SimCluster {
         let znodes = self.read_znodes();
         for id in own.outdated.clone() {
             let Some(broker) = self.brokers.get_mut(&id).filter(|broker| broker.awake().is_some()) else { continue };
-            let (Some(run), Some(epoch)) = (&mut broker.run, own.live.get(&id)) else { continue };
+            let Some(run) = &mut broker.run else { continue };
+            let Some(epoch) = own.live.get(&id) else { continue };
             if run.epoch != *epoch || run.accept(own.epoch.0, *epoch).is_err() {
                 continue;
             }
@@ -142,7 +143,7 @@ impl SimCluster {
             run.metadata = SimMetadataCache {
                 controller: Some((own.id, format!("{}:{PORT}", host_of(own.id)))),
                 eligible: own.live.keys().map(|id| (*id, -1)).collect(),
-                topic_ids: znodes.partitions.iter().map(|((name, _), it)| (name.clone(), it.topic_id)).collect(),
+                topic_ids: znodes.partitions.iter().map(|((name, _), state)| (name.clone(), state.topic_id)).collect(),
             };
             for (place, state) in znodes.partitions.iter().filter(|(_, state)| state.replicas.contains(&id)) {
                 if broker.apply(place, state, false) == Err(KafkaError::KafkaStorageError) {
@@ -173,7 +174,7 @@ impl SimCluster {
     ) -> Result<Result<PartitionDecision, KafkaError>, KafkaError> {
         let znodes = self.read_znodes();
         let own = self.asked(at, from)?;
-        let found = znodes.partitions.iter().find(|(place, it)| it.topic_id == topic_id && place.1 == number);
+        let found = znodes.partitions.iter().find(|(place, state)| state.topic_id == topic_id && place.1 == number);
         let Some((place, state)) = found else { return Ok(Err(KafkaError::UnknownTopicId)) };
         if leader_epoch > state.leader_epoch || partition_epoch > state.partition_epoch {
             return Err(KafkaError::NotController);

@@ -71,7 +71,9 @@ fn answer(cluster: &mut SimCluster, id: i32, request: RequestFrame) -> Option<By
             let configs = described.results.iter_mut().flat_map(|result| &mut result.configs);
             let protocol =
                 configs.filter(|config| has_old_protocol && config.name.as_str() == "inter.broker.protocol.version");
-            protocol.for_each(|config| config.value = Some("2.8-IV1".into()));
+            for config in protocol {
+                config.value = Some("2.8-IV1".into());
+            }
             described
         }),
         (ApiKey::Metadata, _) => request.answer(|asked: MetadataRequest| metadata(run, asked)),
@@ -129,9 +131,12 @@ fn end_offsets(broker: &SimBroker, request: OffsetForLeaderEpochRequest) -> Offs
                 replica.leadership.is_some() && asked.leader_epoch <= replica.state.leader_epoch
             });
             let result = EpochEndOffset::default().with_partition(asked.partition);
-            match broker.logs.get(&place).filter(|_| leads).map(|log| log.end_of_epoch(asked.leader_epoch)) {
-                Some((epoch, end)) => result.with_leader_epoch(epoch).with_end_offset(end as i64),
-                None => result.with_error_code(KafkaError::NotLeaderOrFollower.code()),
+            match broker.logs.get(&place) {
+                Some(log) if leads => {
+                    let (epoch, end) = log.end_of_epoch(asked.leader_epoch);
+                    result.with_leader_epoch(epoch).with_end_offset(end as i64)
+                }
+                _ => result.with_error_code(KafkaError::NotLeaderOrFollower.code()),
             }
         });
         OffsetForLeaderTopicResult::default().with_partitions(partitions.collect()).with_topic(topic.topic)
@@ -211,7 +216,11 @@ fn lead_and_follow(broker: &mut SimBroker, request: LeaderAndIsrRequest) -> Lead
 
 fn stop_replicas(broker: &mut SimBroker, request: StopReplicaRequest) -> StopReplicaResponse {
     let accepted = accept(broker, request.controller_epoch, request.broker_epoch);
-    for topic in request.topic_states.iter().filter(|_| accepted.is_ok()) {
+    let response = StopReplicaResponse::default().with_error_code(code(&accepted));
+    if accepted.is_err() {
+        return response;
+    }
+    for topic in &request.topic_states {
         for told in topic.partition_states.iter().filter(|told| told.delete_partition) {
             let place = place(&topic.topic_name, told.partition_index);
             let known = broker.run.as_ref().and_then(|run| run.replicas.get(&place));
@@ -222,7 +231,7 @@ fn stop_replicas(broker: &mut SimBroker, request: StopReplicaRequest) -> StopRep
             }
         }
     }
-    StopReplicaResponse::default().with_error_code(code(&accepted))
+    response
 }
 
 fn alter_partitions(cluster: &mut SimCluster, at: i32, request: AlterPartitionRequest) -> AlterPartitionResponse {

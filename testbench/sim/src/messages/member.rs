@@ -262,8 +262,11 @@ struct OwnAnnouncer {
 
 impl PeerAnnouncer for OwnAnnouncer {
     fn announce_zookeeper_reachable(&self, reachable: bool) {
+        if self.process.is_dead() {
+            return;
+        }
         self.gossip.announcements.send_if_modified(|all| {
-            let own = all.get_mut(&self.id).and_then(Option::as_mut).filter(|_| !self.process.is_dead());
+            let own = all.get_mut(&self.id).and_then(Option::as_mut);
             own.is_some_and(|own| own.zookeeper_reachable.replace(reachable) != Some(reachable))
         });
     }

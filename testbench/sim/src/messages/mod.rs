@@ -141,7 +141,10 @@ pub(super) async fn run(seed: u64) -> Result<HistoryResult, Failure> {
             (Some("finalized"), _) if brokers.must_be_refused && !brokers.judge.has_excused => {
                 break Some(MessageRule::Loss.broken("a cluster with a rewritten topic id is finalized"));
             }
-            (Some("given back"), None) if let Some(seed) = second_seed.take().filter(|_| !brokers.must_be_refused) => {
+            (Some("given back"), None)
+                if let Some(seed) = second_seed.take()
+                    && !brokers.must_be_refused =>
+            {
                 net.state().trace.count(SECOND_MIGRATION, "with new controllers");
                 controllers.replace(seed)?;
                 brokers.judge.forget_log();

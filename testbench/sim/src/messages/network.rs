@@ -111,7 +111,7 @@ impl NetworkTransport for HostNetwork {
         self.process.turn().await;
         let listener = wires.listeners.lock().get(&format!("{host}:{port}")).cloned();
         let (server, arriving) =
-            listener.filter(|(it, _)| !it.process.is_dead()).ok_or(ErrorKind::ConnectionRefused)?;
+            listener.filter(|(node, _)| !node.process.is_dead()).ok_or(ErrorKind::ConnectionRefused)?;
         let (own_end, near) = duplex(WINDOW);
         let (far, other_end) = duplex(WINDOW);
         arriving.send((Box::new(other_end), self.address())).map_err(|_| ErrorKind::ConnectionRefused)?;

@@ -99,7 +99,9 @@ impl SimOperator {
     async fn ask<T>(&mut self, verb: &str, command: impl AsyncFnOnce(&Controller) -> Result<T, Failure>) -> Option<T> {
         let leader = (self.controllers.lock().leader())
             .and_then(|(_, node)| Some((Arc::clone(&node.process), Arc::clone(node.controller()?))));
-        let result = match leader.filter(|_| !self.cluster.lock().has_two_controllers) {
+        let has_two_controllers = self.cluster.lock().has_two_controllers;
+        let leader = if has_two_controllers { None } else { leader };
+        let result = match leader {
             Some((process, controller)) => {
                 let is_restored =
                     controller.health().unfit.is_some_and(|why| why == store_zk::RestoredZooKeeper.to_string());

@@ -36,14 +36,14 @@ pub(super) struct PartitionDecision {
 
 /// The partitions in an image of the metadata log.
 pub(super) fn partitions_of(image: &MetadataImage) -> PartitionDecisions {
-    let all = image.topics().all_partitions().filter_map(|(place, it)| {
+    let all = image.topics().all_partitions().filter_map(|(place, partition)| {
         let state = PartitionDecision {
             topic_id: Uuid::from_bytes(*place.topic_id.0.as_bytes()),
-            leader: it.leader.map_or(NO_LEADER, |id| id.0),
-            leader_epoch: it.leader_epoch.0,
-            partition_epoch: it.partition_epoch.0,
-            isr: it.isr.iter().map(|id| id.0).collect(),
-            replicas: it.replicas.iter().map(|id| id.0).collect(),
+            leader: partition.leader.map_or(NO_LEADER, |id| id.0),
+            leader_epoch: partition.leader_epoch.0,
+            partition_epoch: partition.partition_epoch.0,
+            isr: partition.isr.iter().map(|id| id.0).collect(),
+            replicas: partition.replicas.iter().map(|id| id.0).collect(),
         };
         Some(((Arc::clone(image.topics().name(place.topic_id)?), place.partition.0), state))
     });

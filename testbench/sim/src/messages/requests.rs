@@ -120,7 +120,11 @@ impl ControllerChannel<'_> {
             let Some(epoch) = wanted else { continue };
             if self.mode == SimBrokerMode::ZooKeeper && self.cluster.lock().has_old_protocol {
                 let block = self.cluster.lock().take_producer_ids(self.id);
-                self.with_run(|run| block.into_iter().for_each(|block| run.producer_ids.take(block)))?;
+                self.with_run(|run| {
+                    if let Some(block) = block {
+                        run.producer_ids.take(block);
+                    }
+                })?;
                 continue;
             }
             let request = AllocateProducerIdsRequest::default().with_broker_id(self.id.into()).with_broker_epoch(epoch);
@@ -272,8 +276,11 @@ fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &A
         });
         let mut decided =
             answer.topics.iter().filter(|topic| topic.topic_id == state.topic_id).flat_map(|topic| &topic.partitions);
-        let decided = decided.find(|partition| partition.partition_index == *number).filter(|_| is_awaited);
-        let (Some(decided), Some(leadership)) = (decided, &mut replica.leadership) else { continue };
+        let Some(decided) = decided.find(|partition| partition.partition_index == *number) else { continue };
+        let Some(leadership) = &mut replica.leadership else { continue };
+        if !is_awaited {
+            continue;
+        }
         match KafkaError::of_code(decided.error_code) {
             None if decided.leader_epoch == state.leader_epoch => {
                 state.isr = decided.isr.iter().map(|id| id.0).collect();
@@ -289,7 +296,11 @@ fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &A
                 | E::InvalidUpdateVersion
                 | E::InvalidRequest
                 | E::NewLeaderElected,
-            ) => leadership.proposal.iter_mut().for_each(|proposal| proposal.is_outdated = true),
+            ) => {
+                if let Some(proposal) = &mut leadership.proposal {
+                    proposal.is_outdated = true;
+                }
+            }
             Some(_) => {}
         }
     }

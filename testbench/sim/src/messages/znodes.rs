@@ -91,7 +91,9 @@ impl ZnodeSnapshot {
         let block_end = parse(nodes.get(PRODUCER_IDS))["block_end"].as_str().and_then(|end| end.parse::<i64>().ok());
         Self {
             partitions,
-            brokers: children("/brokers/ids").filter_map(|(id, it)| Some((id.parse().ok()?, it.stat.czxid))).collect(),
+            brokers: children("/brokers/ids")
+                .filter_map(|(id, node)| Some((id.parse().ok()?, node.stat.czxid)))
+                .collect(),
             holder: match number(&controller["brokerid"]) {
                 None => RoleHolder::Vacant,
                 Some(id) if VOTERS.contains(&NodeId(id)) => RoleHolder::Quorum,
@@ -141,7 +143,8 @@ pub(super) fn create_cluster(partitions: &PartitionDecisions) -> Vec<ZkOp> {
     nodes.insert("/cluster/id".to_owned(), json!({ "version": "1", "id": CLUSTER_ID }).to_string());
     for (place @ (topic, number), state) in partitions {
         let of_topic = partitions.iter().filter(|((name, _), _)| name == topic);
-        let replicas: BTreeMap<_, _> = of_topic.map(|((_, number), it)| (number.to_string(), &it.replicas)).collect();
+        let replicas: BTreeMap<_, _> =
+            of_topic.map(|((_, number), state)| (number.to_string(), &state.replicas)).collect();
         let id = metadata_core::uuid::Uuid::from_bytes(*state.topic_id.as_bytes()).to_string();
         let path = format!("/brokers/topics/{topic}");
         nodes.extend([

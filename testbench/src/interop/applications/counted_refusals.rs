@@ -8,7 +8,7 @@ use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_wire::convert::text;
 use serde_json::Value;
-use testbed::kafka::{check_code, topic_name};
+use testbed::kafka::{check_codes, topic_name};
 
 fn request_topic(name: &str, config: &str, value: &str) -> CreateTopicsRequest {
     let config = CreatableTopicConfig::default().with_name(text(config)).with_value(Some(text(value)));
@@ -35,7 +35,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the new broker forwards a request with a dropped config, and the controller itself gets an invalid one");
     let forwarded = cluster.client.ask(0, &request_topic("old", "message.downconversion.enable", "true"), 5).await?;
-    forwarded.topics.iter().try_for_each(|topic| check_code(topic.error_code))?;
+    check_codes(forwarded.topics.iter().map(|topic| topic.error_code))?;
     cluster.client.ask_controller(1, &request_topic("invalid", "retention.ms", "soon"), 5).await?;
     let counts = cluster.read_status().await["client_requests"].take();
     let is_true = list_kinds(&counts["refused"]) == ["CreateTopics.INVALID_CONFIG"].into()

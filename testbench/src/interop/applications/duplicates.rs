@@ -23,7 +23,9 @@ async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<
         producer.wait_for_more("acknowledged", 100).await?;
         let away = [round % 3, (round + 1) % 3];
         run.step(format_args!("brokers {away:?} hang, and then die"));
-        away.iter().try_for_each(|id| cluster.brokers[*id].signal("STOP"))?;
+        for id in away.iter() {
+            cluster.brokers[*id].signal("STOP")?;
+        }
         let stopped = Instant::now();
         sleep(AWAY_FOR).await;
         cluster.kill_together(&away).await?;

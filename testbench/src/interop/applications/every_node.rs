@@ -61,7 +61,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         consumers.push(RunningApplication::start_python(&cluster, "consume", &["orders", group]).await?);
     }
     wait_until("both groups are listed", async || {
-        ask_every_node(&cluster).await.is_ok_and(|(it, _)| it.groups.len() == 2)
+        ask_every_node(&cluster).await.is_ok_and(|(answers, _)| answers.groups.len() == 2)
     })
     .await?;
     let (before, _) = ask_every_node(&cluster).await?;

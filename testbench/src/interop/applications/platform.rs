@@ -76,7 +76,9 @@ async fn start_mirror(cluster: &TestCluster<'_>, class_path: &str) -> Result<Run
         worker.set(&format!("{kind}.storage.topic"), format!("connect-{kind}"));
         worker.set(&format!("{kind}.storage.replication.factor"), 2);
     }
-    ["offset", "status"].iter().for_each(|kind| worker.set(&format!("{kind}.storage.partitions"), 1));
+    for kind in ["offset", "status"] {
+        worker.set(&format!("{kind}.storage.partitions"), 1);
+    }
     let file = run.folder.join("connect.properties");
     worker.write(&file).map_err(Failure::unwritten(&file))?;
     let connect = start_java(
@@ -157,9 +159,11 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
         TestCluster::start(run, if is_tiered { with_tiered_storage(setup, &run.folder) } else { setup }).await?;
     cluster.fill_topic(EVENTS, &[&[0, 1], &[1, 0]], 10).await?;
     cluster.client.create_topic(0, COPIES[0], &[&[1, 0]]).await?;
-    let tiering = [("remote.storage.enable", "true"), ("local.retention.ms", "20000"), ("segment.ms", "15000")];
-    for (name, value) in tiering.into_iter().filter(|_| is_tiered) {
-        cluster.client.set_config(0, Topic, EVENTS, name, value).await?;
+    if is_tiered {
+        let tiering = [("remote.storage.enable", "true"), ("local.retention.ms", "20000"), ("segment.ms", "15000")];
+        for (name, value) in tiering {
+            cluster.client.set_config(0, Topic, EVENTS, name, value).await?;
+        }
     }
     let streams = start_java(run, "streams", &class_path, &["platform.Counting", &cluster.bootstrap()])?;
     let _connect = start_mirror(&cluster, &class_path).await?;

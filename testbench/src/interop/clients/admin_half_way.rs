@@ -14,7 +14,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
-use testbed::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, check_code, topic_name};
+use testbed::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, check_codes, topic_name};
 use zk_session::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
@@ -161,9 +161,10 @@ struct ChangeTally {
 impl fmt::Display for ChangeTally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.succeeded, self.succeeded + self.failures.values().sum::<usize>())?;
-        self.failures.iter().try_for_each(|((error, is_done), count)| {
-            write!(f, ", {count} times {error}{}", if *is_done { " although it was done" } else { "" })
-        })
+        for ((error, is_done), count) in &self.failures {
+            { write!(f, ", {count} times {error}{}", if *is_done { " although it was done" } else { "" }) }?;
+        }
+        Ok(())
     }
 }
 
@@ -187,8 +188,8 @@ async fn measure(
         CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(1)
     };
     let create = CreateTopicsRequest::default().with_topics(old.iter().map(topic).collect()).with_timeout_ms(30_000);
-    let created = cluster.client.ask_controller(last, &create, 5).await;
-    created.and_then(|answer| answer.topics.iter().try_for_each(|topic| check_code(topic.error_code)))?;
+    let created = cluster.client.ask_controller(last, &create, 5).await?;
+    check_codes(created.topics.iter().map(|topic| topic.error_code))?;
     for (action, topics, partitions_afterwards, per_client) in
         [("create", &new, 1, ROUNDS), ("grow", &old, 2, ROUNDS), ("delete", &old, 0, ROUNDS), ("create", &single, 1, 1)]
     {

@@ -16,7 +16,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, Describ
 use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 use serde_json::Value;
-use testbed::kafka::{check_code, topic_name};
+use testbed::kafka::{check_codes, topic_name};
 use zk_session::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
@@ -42,7 +42,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("`migrate` stops after the first broker, and shows its verdict on the clients", has_stopped, &first);
     let beans = cluster.brokers[0].read_beans("kafka.server:type=socket-server-metrics,*").await;
     let has_reporter = beans.as_ref().is_ok_and(|beans| beans.contains("failed-authentication-total"));
-    let evidence = beans.map_or_else(|failure| format!("{failure:#}"), |_| "by its count of failed logins".to_owned());
+    let evidence = match beans {
+        Ok(_) => "by its count of failed logins".to_owned(),
+        Err(failure) => format!("{failure:#}"),
+    };
     run.check("that broker still has JmxReporter", has_reporter, evidence);
     check_repeated_entry(&cluster).await?;
     run.step("the controller that was killed is started again");
@@ -97,8 +100,8 @@ async fn check_before_takeover(cluster: &TestCluster<'_>) -> Result<(), Failure>
     run.check("no advice is about that topic's directories", !check.mentions(&format!("{RESERVED}-0")), &check);
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(RESERVED)]).with_timeout_ms(30_000);
-    let deleted = client.ask_controller(0, &delete, 4).await;
-    deleted.and_then(|answer| answer.responses.iter().try_for_each(|topic| check_code(topic.error_code)))?;
+    let deleted = client.ask_controller(0, &delete, 4).await?;
+    check_codes(deleted.responses.iter().map(|topic| topic.error_code))?;
     wait_until("its directory is gone", async || !directory.exists()).await
 }
 

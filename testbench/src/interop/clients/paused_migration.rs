@@ -6,7 +6,7 @@ use kafka_log::layout::PARTITION_DIR;
 use kafka_log::writer::list_segments;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::id::{NodeId, Offset};
-use testbed::kafka::{Properties, check_code, topic_name};
+use testbed::kafka::{Properties, check_codes, topic_name};
 
 const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
 
@@ -22,13 +22,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("a topic is deleted");
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("doomed")]).with_timeout_ms(30_000);
-    cluster
-        .client
-        .ask_controller(0, &delete, 5)
-        .await?
-        .responses
-        .iter()
-        .try_for_each(|topic| check_code(topic.error_code))?;
+    let deleted = cluster.client.ask_controller(0, &delete, 5).await?;
+    check_codes(deleted.responses.iter().map(|topic| topic.error_code))?;
     let output = cluster.attempt_at(CONTROLLER, "controller hand-over --wait 30").await?;
     run.check("its partition is not missed", output.succeeded(), output);
 

@@ -199,9 +199,10 @@ async fn set(
     setting: &str,
 ) -> Result<(), Failure> {
     let id = config.id().map(|id| id.to_string()).unwrap_or_default();
-    let secret = config.get("password.encoder.secret").filter(|_| setting.contains("password"));
-    let setting =
-        secret.map_or_else(|| setting.to_owned(), |secret| format!("{setting},password.encoder.secret={secret}"));
+    let setting = match config.get("password.encoder.secret") {
+        Some(secret) if setting.contains("password") => format!("{setting},password.encoder.secret={secret}"),
+        _ => setting.to_owned(),
+    };
     let whose = if is_default { vec!["--entity-default"] } else { vec!["--entity-name", &id] };
     let mut arguments = vec!["--zookeeper", zookeeper, "--alter", "--entity-type", "brokers"];
     arguments.extend(whose.into_iter().chain(["--add-config", &setting]));
@@ -304,7 +305,9 @@ impl InterBrokerListener {
         let mut client = Properties::new();
         if self.protocol.tls {
             client = tls_of_client(tls);
-            client.iter().for_each(|(key, value)| controllers.set(key, value));
+            for (key, value) in client.iter() {
+                controllers.set(key, value);
+            }
         }
         if self.protocol.sasl {
             let own = format!("listener.name.{}.plain.sasl.jaas.config", self.listener.to_lowercase());
@@ -314,7 +317,9 @@ impl InterBrokerListener {
                 config.get(&own).or_else(|| config.get("sasl.jaas.config")).unwrap_or_default(),
             );
         }
-        client.iter().for_each(|(key, value)| controllers.set(&format!("{}{key}", keys::CLIENT_PREFIX), value));
+        for (key, value) in client.iter() {
+            controllers.set(&format!("{}{key}", keys::CLIENT_PREFIX), value);
+        }
     }
 }
 

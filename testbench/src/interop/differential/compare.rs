@@ -62,7 +62,9 @@ pub(super) fn compare(kafka: &[ComparableRecord], ours: &[ComparableRecord]) -> 
         groups.entry(entry.identity()).or_default().1.push(entry);
     }
     let mut comparison = RecordComparison::default();
-    groups.into_values().for_each(|(kafka, ours)| comparison.compare_group(kafka, ours));
+    for (kafka, ours) in groups.into_values() {
+        comparison.compare_group(kafka, ours);
+    }
     comparison
 }
 

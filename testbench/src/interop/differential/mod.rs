@@ -142,7 +142,9 @@ async fn compare_content(
     let kafkas = kafkas::start(lab, kafka, &content, ours.log.replicas()).await?.finish().await?;
     let (verdict, broken) = compare_migrations(&content.name, &kafkas, &ours);
     findings.add_line(line(&verdict));
-    broken.into_iter().for_each(|what| findings.add_problem(what));
+    for what in broken {
+        findings.add_problem(what);
+    }
     Ok((ours, verdict))
 }
 

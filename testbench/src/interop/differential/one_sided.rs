@@ -182,7 +182,10 @@ const GCM: &[OddZnode] = &[(
 
 /// A record that only Kafka's log has.
 fn missing(difference: &RecordDifference) -> Option<&MetadataRecord> {
-    let kafka = difference.kafka.as_ref().filter(|_| difference.what == DifferenceKind::Missing)?;
+    if difference.what != DifferenceKind::Missing {
+        return None;
+    }
+    let kafka = difference.kafka.as_ref()?;
     Some(&kafka.record.record)
 }
 
@@ -200,7 +203,9 @@ pub(super) async fn check_cases(
     let mut reasons = ours::refuse(lab, &content).await?;
     let kafkas = kafkas::start(lab, kafka, &content, ours.replicas()).await?.finish().await?;
     let differences = compare(&kafkas.log.copy, &ours.copy).differences;
-    broken_outcomes(differences).into_iter().for_each(|what| findings.add_problem(what));
+    for what in broken_outcomes(differences) {
+        findings.add_problem(what);
+    }
 
     for case in ONE_SIDED {
         let KafkaBehaviour::Fails { content: name, znodes, words } = case.outcome else { continue };
@@ -214,7 +219,9 @@ pub(super) async fn check_cases(
             findings.add_problem(format!("Kafka was to fail at {}, and copied it", case.what));
         }
     }
-    broken_reasons(&reasons).into_iter().for_each(|what| findings.add_problem(what));
+    for what in broken_reasons(&reasons) {
+        findings.add_problem(what);
+    }
     findings.add_line(format!(
         "  tested: how both handle {} things that only one of them migrates, or neither",
         ONE_SIDED.len()

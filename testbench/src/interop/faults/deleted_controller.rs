@@ -20,7 +20,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("delete /controller");
     let deleted = cluster.zookeeper.write(vec![ZkOp::delete("/controller", None)]).await;
-    let seen = deleted.as_ref().map_or_else(ToString::to_string, |()| "it was deleted".to_owned());
+    let seen = match &deleted {
+        Ok(()) => "it was deleted".to_owned(),
+        Err(failure) => failure.to_string(),
+    };
     if run.check("a plain `delete /controller` fails", deleted.is_err(), seen) {
         run.step("deleteall /controller");
         cluster.zookeeper.delete_controller().await?;

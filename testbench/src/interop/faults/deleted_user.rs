@@ -10,7 +10,7 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
 };
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 use kafka_protocol::protocol::StrBytes;
-use testbed::kafka::check_code;
+use testbed::kafka::check_codes;
 
 const KEPT: [&str; 5] = ["alice", "bob", "carol", "dave", "erin"];
 const DELETED: &str = "frank";
@@ -60,7 +60,7 @@ async fn delete_user(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 async fn alter(cluster: &TestCluster<'_>, request: AlterUserScramCredentialsRequest) -> Result<(), Failure> {
     let response = cluster.client.ask_controller(0, &request, 0).await;
     response
-        .and_then(|response| response.results.iter().try_for_each(|result| check_code(result.error_code)))
+        .and_then(|response| check_codes(response.results.iter().map(|result| result.error_code)))
         .map_err(failed("users can't be changed"))
 }
 

@@ -78,7 +78,9 @@ async fn depart(
     }
     run.step(format_args!("brokers {brokers:?} leave ZooKeeper together, and come back in that order"));
     cluster.kill_together(brokers).await?;
-    synced_ends.iter().try_for_each(|end| end.truncate())?;
+    for end in &synced_ends {
+        end.truncate()?;
+    }
     cluster.brokers[first].start().await?;
     let id = cluster.brokers[first].id;
     let leads = async || {

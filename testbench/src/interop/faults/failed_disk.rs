@@ -51,7 +51,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     if check_restart_is_refused(&cluster, "`migrate` does not restart the broker with the only good copies").await? {
         let written = cluster.client.write(0, "led", 0, 10).await;
-        let seen = written.as_ref().map_or_else(ToString::to_string, |()| "10 acknowledged".to_owned());
+        let seen = match &written {
+            Ok(()) => "10 acknowledged".to_owned(),
+            Err(failure) => failure.to_string(),
+        };
         run.check("clients can write while the disk is broken", written.is_ok(), seen);
         cluster.start_controllers().await?;
         let names_it = async || cluster.read_status().await.to_string().contains("led-0");

@@ -48,7 +48,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
 async fn check_writes(cluster: &TestCluster<'_>, broker: i32) {
     let written = try_join_all((0..3).map(|partition| cluster.client.write(broker, "orders", partition, 10))).await;
-    let seen = written.as_ref().err().map_or_else(|| "it does".to_owned(), Failure::to_string);
+    let seen = match &written {
+        Ok(_) => "it does".to_owned(),
+        Err(failure) => failure.to_string(),
+    };
     cluster.run.check(&format!("broker {broker} leads every partition meanwhile"), written.is_ok(), seen);
 }
 

@@ -9,7 +9,7 @@ use cluster::{
 use diagnostics::Failure;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
-use testbed::kafka::{check_code, topic_name};
+use testbed::kafka::{check_code, check_codes, topic_name};
 
 const SETTINGS: [(&str, &str); 4] = [
     ("default.replication.factor", "2"),
@@ -29,7 +29,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     ask_questions(run, &mut cluster, SettingsStage::BeforeGo).await?;
 
     cluster.migrate("--until controllers").await?;
-    SETTINGS.iter().try_for_each(|(key, _)| cluster.controllers.unset(key))?;
+    for (key, _) in SETTINGS {
+        cluster.controllers.unset(key)?;
+    }
     cluster.start_controllers().await?;
     run.step("takeover, with a file that lacks the lines");
     let go = cluster.order_takeover().await;
@@ -99,7 +101,7 @@ async fn ask_questions(run: &ScenarioRun, cluster: &mut TestCluster<'_>, stage: 
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(TIMEOUT_MS);
     let deleted = cluster.client.ask_controller(0, &delete, VERSION).await?;
-    let refusal = deleted.responses.iter().try_for_each(|topic| check_code(topic.error_code)).err();
+    let refusal = check_codes(deleted.responses.iter().map(|topic| topic.error_code)).err();
     let seen = refusal.as_ref().map_or("it was deleted", Failure::what);
     run.check(&format!("{when}, a deletion is refused"), seen == "TopicDeletionDisabled", seen);
 

@@ -40,7 +40,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.zookeeper.write(requests).await?;
 
     let written = cluster.client.write(0, "created", 0, 100).await;
-    let seen = written.as_ref().map_or_else(ToString::to_string, |()| "100 acknowledged".to_owned());
+    let seen = match &written {
+        Ok(()) => "100 acknowledged".to_owned(),
+        Err(failure) => failure.to_string(),
+    };
     run.check("the new topic takes writes", written.is_ok(), seen);
     let all = [IGNORED_DELETION, ELECTION, REASSIGNMENT, GROWN];
     check_ignored(run, &cluster, "`status` names every other request as ignored", &all).await;

@@ -50,7 +50,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     grant(&cluster, "User:alice").await?;
     copy_folder(&data, &backup).map_err(Failure::unwritten(&backup))?;
     revoke(&cluster).await?;
-    cluster.controllers.ids().try_for_each(|id| cluster.controllers.signal(id, "KILL"))?;
+    for id in cluster.controllers.ids() {
+        cluster.controllers.signal(id, "KILL")?;
+    }
     check_revoked(run, "the right is revoked in ZooKeeper", is_granted_in_zookeeper(&cluster).await);
 
     run.step("the controllers have died, and ZooKeeper is restored");

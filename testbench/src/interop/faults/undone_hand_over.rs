@@ -37,7 +37,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
         cluster.controllers.restart(|id| id != leader)?;
         let created = cluster.fill_topic(&format!("round-{round}"), &[&[0]], 10).await;
-        let seen = created.as_ref().map_or_else(ToString::to_string, |()| "a topic was created".to_owned());
+        let seen = match &created {
+            Ok(()) => "a topic was created".to_owned(),
+            Err(failure) => failure.to_string(),
+        };
         if !run.check(&format!("a controller is active after round {round}"), created.is_ok(), seen) {
             break;
         }

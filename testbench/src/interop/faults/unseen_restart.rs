@@ -173,7 +173,7 @@ async fn take_over_with_migration_settings<'a>(
 
 async fn has_isr_in_zookeeper(cluster: &TestCluster<'_>, isr: &[usize]) -> bool {
     let state = cluster.zookeeper.get(&path::partition_state("first", PartitionId(0))).await;
-    matches!(state, Ok(Some(it)) if it["isr"] == json!(isr))
+    matches!(state, Ok(Some(state)) if state["isr"] == json!(isr))
 }
 
 /// Leaves the topic `first`, on brokers 1 and 2, with both in the log's ISR, and only the leader in ZooKeeper's.

@@ -33,7 +33,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the other brokers lose their sessions with ZooKeeper");
     let others = || cluster.brokers.iter().filter(|broker| broker.id != id);
-    others().for_each(|broker| broker.link.cut());
+    for broker in others() {
+        broker.link.cut();
+    }
     // Beside Kafka 2.8 the controller has an entry there too.
     let count_brokers = |ids: Vec<String>| ids.iter().filter(|id| **id != FIRST_CONTROLLER.to_string()).count();
     let registered = async || cluster.zookeeper.list_children("/brokers/ids").await.ok().map(count_brokers);
@@ -43,7 +45,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let seen = format_args!("restart commands for {requested:?}");
     let is_careful =
         run.check("`migrate` restarts no broker that has only lost its session", requested.is_empty(), seen);
-    others().for_each(|broker| broker.link.heal());
+    for broker in others() {
+        broker.link.heal();
+    }
     wait_until("they are back in ZooKeeper", async || registered().await == Some(2)).await?;
 
     cluster.brokers[first].signal("CONT")?;

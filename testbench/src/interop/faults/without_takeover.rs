@@ -58,7 +58,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 async fn check_untouched(run: &ScenarioRun, cluster: &TestCluster<'_>, promise: &str) -> bool {
     let is_ours = async || cluster.zookeeper.read_controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
     let is_untouched = !holds_within(LEFT_ALONE, is_ours).await && cluster.zookeeper.lacks("/migration").await;
-    let controller =
-        cluster.zookeeper.read_controller().await.map_or_else(|| "no node".to_owned(), |id| id.to_string());
+    let controller = match cluster.zookeeper.read_controller().await {
+        Some(id) => id.to_string(),
+        None => "no node".to_owned(),
+    };
     run.check(promise, is_untouched, format_args!("/controller names {controller}"))
 }

@@ -10,7 +10,7 @@ use diagnostics::Failure;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use metadata_core::id::NodeId;
-use testbed::kafka::{KafkaProgram, TestedRelease, check_code, topic_name};
+use testbed::kafka::{KafkaProgram, TestedRelease, check_codes, topic_name};
 
 use crate::interop::controllers_login::run_openssl;
 
@@ -168,7 +168,9 @@ pub(super) async fn run_with_tls(run: &ScenarioRun) -> Result<(), Failure> {
         preflight.was_refused_with("CONTROLLER_CERTIFICATE"),
         preflight,
     );
-    HOSTS.iter().try_for_each(|host| sign(&format!("secrets/{host}")).map(drop))?;
+    for host in HOSTS {
+        sign(&format!("secrets/{host}")).map(drop)?;
+    }
     cross(cluster, &[]).await
 }
 
@@ -269,11 +271,11 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
     run.step("a broker is restarted again, with the raised features");
     cluster.brokers[1].stop().await?;
     let started = cluster.brokers[1].start_in_kraft_mode().await;
-    run.check(
-        "it starts",
-        started.is_ok(),
-        started.err().map_or_else(|| "it does".to_owned(), |failure| failure.to_string()),
-    );
+    let seen = match &started {
+        Ok(_) => "it does".to_owned(),
+        Err(failure) => failure.to_string(),
+    };
+    run.check("it starts", started.is_ok(), seen);
     cluster.check_works().await
 }
 
@@ -297,8 +299,10 @@ async fn check_defaults(cluster: &TestCluster<'_>, name: &str) -> Result<(), Fai
         // The brokers may not have found a new controller yet, and a request that has timed out may have been carried
         // out.
         let answer = cluster.client.ask_controller(0, &request, 5).await;
-        let answer = answer.and_then(|answer| answer.topics.iter().try_for_each(|topic| check_code(topic.error_code)));
-        answer.err().into_iter().for_each(|reason| cluster.run.step(format_args!("creating {name}: {reason}")));
+        let created = answer.and_then(|answer| check_codes(answer.topics.iter().map(|topic| topic.error_code)));
+        if let Err(reason) = created {
+            cluster.run.step(format_args!("creating {name}: {reason}"));
+        }
         let partitions = cluster.client.read_metadata(0).await.map(|metadata| metadata.partitions).unwrap_or_default();
         replicas = partitions
             .iter()

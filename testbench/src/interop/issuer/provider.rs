@@ -92,7 +92,7 @@ fn module(user: &str) -> String {
 async fn answer(request: Request<Incoming>, folder: PathBuf) -> Result<Response<Full<Bytes>>, Infallible> {
     let (head, body) = request.into_parts();
     let is_grant = body.collect().await.is_ok_and(|body| body.to_bytes() == "grant_type=client_credentials");
-    let given = head.headers.get(header::AUTHORIZATION).filter(|_| is_grant);
+    let given = if is_grant { head.headers.get(header::AUTHORIZATION) } else { None };
     let is_given = |user: &&str| {
         given.is_some_and(|header| *header == format!("Basic {}", STANDARD.encode(format!("{user}:{SECRET}"))))
     };

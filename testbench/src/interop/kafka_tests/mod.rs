@@ -104,13 +104,11 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
     let mut runs = Vec::new();
     for class in &wanted {
         for &controllers in judged {
-            let exceptions = class.split('#').next().and_then(|class| known.get(class));
-            let run = judge.run(
-                class,
-                controllers,
-                &conditions,
-                exceptions.filter(|_| controllers == ControllerUnderTest::Ours),
-            );
+            let exceptions = match controllers {
+                ControllerUnderTest::Ours => class.split('#').next().and_then(|class| known.get(class)),
+                _ => None,
+            };
+            let run = judge.run(class, controllers, &conditions, exceptions);
             runs.push(run.map(move |result| (class.as_str(), controllers, result)));
         }
     }
@@ -136,15 +134,21 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
             result.seconds
         ));
         // Report failures immediately, because the whole run takes long.
-        result.failed.iter().for_each(|test| lab.note(format_args!("  {}: {}", test.name, test.reason)));
-        result.output.iter().for_each(|file| lab.note(format_args!("  the output is in {}", file.display())));
+        for test in &result.failed {
+            lab.note(format_args!("  {}: {}", test.name, test.reason));
+        }
+        if let Some(file) = &result.output {
+            lab.note(format_args!("  the output is in {}", file.display()));
+        }
         rows.push(ResultRow { class, controllers, result });
     }
     if rows.iter().all(|row| row.result.counts() == [0; 5]) {
         findings.add_not_run("no test has run: these classes have none with brokers in that mode".to_owned());
     }
     rows.sort_by_key(|row| (row.class, row.controllers));
-    table(&rows).into_iter().for_each(|line| findings.add_line(line));
+    for line in table(&rows) {
+        findings.add_line(line);
+    }
     if options.kill_leaders || options.pause_leaders {
         let disturbances: usize = rows.iter().map(|row| row.result.disturbances).sum();
         findings.add_line(format!("the leading controller was killed or suspended {disturbances} times"));
@@ -157,7 +161,10 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
 fn whole_name<'a>(named: &str, mut known: impl Iterator<Item = &'a &'static str>) -> String {
     let (class, method) = named.split_once('#').map_or((named, None), |(class, method)| (class, Some(method)));
     let whole = known.find(|known| known.rsplit('.').next() == Some(class)).map_or(class, |whole| whole);
-    method.map_or_else(|| whole.to_owned(), |method| format!("{whole}#{method}"))
+    match method {
+        Some(method) => format!("{whole}#{method}"),
+        None => whole.to_owned(),
+    }
 }
 
 fn table(rows: &[ResultRow<'_>]) -> Vec<String> {

@@ -234,7 +234,9 @@ impl KafkaTestRunner {
         }
         let disturbances = fs::read_to_string(place.join(DISTURBANCES)).unwrap_or_default().lines().count();
         let mut result = ClassResult::read(&text).map_err(|error| not_run(error.to_string()))?;
-        exceptions.into_iter().for_each(|exceptions| result.remove_excepted(exceptions));
+        if let Some(exceptions) = exceptions {
+            result.remove_excepted(exceptions);
+        }
         let output = (!result.failed.is_empty()).then(keep_output).transpose();
         let output = output.map_err(|error| not_run(error.to_string()))?;
         // Hundreds of brokers leave their logs there.

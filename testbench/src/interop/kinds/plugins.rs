@@ -132,11 +132,11 @@ async fn allow_controllers_user(run: &ScenarioRun, in_use: &ClusterInUse<'_>) ->
         .split(|character: char| !character.is_alphanumeric() && character != '-')
         .find(|word| word.starts_with("controller-"));
     let is_named = check.was_refused() && user.is_some();
-    run.check(
-        "`check` finds that the class would refuse the user of Kafka's controllers",
-        is_named,
-        user.map_or_else(|| check.to_string(), str::to_owned),
-    );
+    let seen = match user {
+        Some(user) => user.to_owned(),
+        None => check.to_string(),
+    };
+    run.check("`check` finds that the class would refuse the user of Kafka's controllers", is_named, seen);
     run.run_shell(&format!("echo {} >>{ALLOWED}", user.unwrap_or_default())).map(drop)
 }
 

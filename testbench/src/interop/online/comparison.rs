@@ -73,7 +73,9 @@ pub(super) fn totals(reports: &[OnlineReport]) -> Vec<MigrationCost> {
     let sides = distinct(reports.iter().map(|report| report.controllers.as_str()));
     let total = |side: &str| {
         let mut total = MigrationCost { controllers: side.to_owned(), ..MigrationCost::default() };
-        reports.iter().filter(|report| report.controllers == side).for_each(|report| total.add(report));
+        for report in reports.iter().filter(|report| report.controllers == side) {
+            total.add(report);
+        }
         total
     };
     sides.into_iter().map(total).collect()
@@ -104,7 +106,9 @@ pub(super) fn costs(reports: &[OnlineReport]) -> Vec<PhaseCost> {
             let mut cost =
                 PhaseCost { phase: phase.to_owned(), controllers: (*side).to_owned(), ..PhaseCost::default() };
             let of_side = reports.iter().filter(|report| report.controllers == *side);
-            of_side.flat_map(|report| &report.phases).filter(|step| step.name == phase).for_each(|step| cost.add(step));
+            for step in of_side.flat_map(|report| &report.phases).filter(|step| step.name == phase) {
+                cost.add(step);
+            }
             costs.push(cost);
         }
     }
@@ -121,7 +125,10 @@ pub(super) fn lines(costs: &[PhaseCost]) -> Vec<String> {
             let one = |cost: &PhaseCost| if cost.runs == 0 { "-".to_owned() } else { figure(cost) };
             of_phase.iter().map(one).collect::<Vec<_>>().join(" / ")
         };
-        let optional = |ms: Option<u64>| ms.map_or_else(|| "-".to_owned(), |ms| ms.to_string());
+        let optional = |ms: Option<u64>| match ms {
+            Some(ms) => ms.to_string(),
+            None => "-".to_owned(),
+        };
         rows.push([
             of_phase.first().map(|cost| cost.phase.clone()).unwrap_or_default(),
             cell(&|cost| cost.runs.to_string()),

@@ -174,7 +174,9 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
         }
         match report {
             Ok(report) => {
-                report.lines().into_iter().for_each(|line| lab.shell().print_line(line));
+                for line in report.lines() {
+                    lab.shell().print_line(line);
+                }
                 for what in report.broken() {
                     let what = format!("{label}: {what}");
                     if judged { findings.add_problem(what) } else { findings.add_line(what) }
@@ -187,8 +189,12 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
     let costs = comparison::costs(&reports);
     let totals = comparison::totals(&reports);
     if reports.len() > 1 {
-        comparison::lines(&costs).into_iter().for_each(|line| findings.add_line(line));
-        comparison::total_lines(&totals).into_iter().for_each(|line| findings.add_line(line));
+        for line in comparison::lines(&costs) {
+            findings.add_line(line);
+        }
+        for line in comparison::total_lines(&totals) {
+            findings.add_line(line);
+        }
     }
     findings.add_field("runs", reports);
     findings.add_field("costs", costs);

@@ -145,7 +145,10 @@ impl OnlineReport {
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
-        let ms = |ms: Option<u64>| ms.map_or_else(|| "-".to_owned(), |ms| ms.to_string());
+        let ms = |ms: Option<u64>| match ms {
+            Some(ms) => ms.to_string(),
+            None => "-".to_owned(),
+        };
         let head = [
             "phase",
             "s",

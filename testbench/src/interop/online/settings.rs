@@ -24,8 +24,8 @@ use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde::Serialize;
 use stand_ins::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
-use testbed::kafka::KafkaConnection;
 use testbed::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
+use testbed::kafka::{KafkaConnection, check_codes};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -63,10 +63,6 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn check_code(codes: impl IntoIterator<Item = i16>) -> Result<(), Failure> {
-    codes.into_iter().find(|code| *code != 0).map_or(Ok(()), |code| Err(Failure::failed(format!("error {code}"))))
-}
-
 impl ChurnedSetting {
     async fn set(&self, broker: &mut KafkaConnection, value: Option<u32>) -> Result<(), Failure> {
         match self {
@@ -77,7 +73,7 @@ impl ChurnedSetting {
                 let entry =
                     EntryData::default().with_entity(vec![entity]).with_ops(vec![op.with_remove(value.is_none())]);
                 let answer = broker.ask(&AlterClientQuotasRequest::default().with_entries(vec![entry]), 1).await?;
-                check_code(answer.entries.iter().map(|entry| entry.error_code))
+                check_codes(answer.entries.iter().map(|entry| entry.error_code))
             }
             Self::Right(topic) if value.is_some() => {
                 let right = AclCreation::default()
@@ -89,7 +85,7 @@ impl ChurnedSetting {
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
                 let answer = broker.ask(&CreateAclsRequest::default().with_creations(vec![right]), 3).await?;
-                check_code(answer.results.iter().map(|result| result.error_code))
+                check_codes(answer.results.iter().map(|result| result.error_code))
             }
             Self::Right(topic) => {
                 let right = DeleteAclsFilter::default()
@@ -103,7 +99,7 @@ impl ChurnedSetting {
                 let answer = broker.ask(&DeleteAclsRequest::default().with_filters(vec![right]), 3).await?;
                 let filters = answer.filter_results.iter();
                 let entries = filters.clone().flat_map(|filter| &filter.matching_acls).map(|entry| entry.error_code);
-                check_code(filters.map(|filter| filter.error_code).chain(entries))
+                check_codes(filters.map(|filter| filter.error_code).chain(entries))
             }
             Self::Config(topic) => {
                 // The operations Set and Delete.
@@ -117,7 +113,7 @@ impl ChurnedSetting {
                     .with_configs(vec![config]);
                 let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
                 let answer = broker.ask(&request, 1).await?;
-                check_code(answer.responses.iter().map(|response| response.error_code))
+                check_codes(answer.responses.iter().map(|response| response.error_code))
             }
         }
     }
@@ -127,7 +123,7 @@ impl ChurnedSetting {
             Self::Quota(client) => {
                 let of = ComponentData::default().with_entity_type(text("client-id")).with_match(Some(text(client)));
                 let answer = broker.ask(&DescribeClientQuotasRequest::default().with_components(vec![of]), 1).await?;
-                check_code([answer.error_code])?;
+                check_codes([answer.error_code])?;
                 let values = answer.entries.iter().flatten().flat_map(|entry| &entry.values);
                 Ok(values.filter(|value| &*value.key == QUOTA).map(|value| value.value as u32).next())
             }
@@ -141,7 +137,7 @@ impl ChurnedSetting {
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
                 let answer = broker.ask(&request, 3).await?;
-                check_code([answer.error_code])?;
+                check_codes([answer.error_code])?;
                 Ok((!answer.resources.is_empty()).then_some(1))
             }
             Self::Config(topic) => {
@@ -150,7 +146,7 @@ impl ChurnedSetting {
                     .with_resource_name(text(topic))
                     .with_configuration_keys(Some(vec![text(CONFIG)]));
                 let answer = broker.ask(&DescribeConfigsRequest::default().with_resources(vec![resource]), 4).await?;
-                check_code(answer.results.iter().map(|result| result.error_code))?;
+                check_codes(answer.results.iter().map(|result| result.error_code))?;
                 let configs = answer.results.iter().flat_map(|result| &result.configs);
                 let set = configs.filter(|config| config.config_source == OF_THE_TOPIC);
                 Ok(set.filter_map(|config| config.value.as_ref()?.parse().ok()).next())

@@ -47,7 +47,7 @@ impl OnlineMigration<'_> {
             let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(NO_BROKER));
             let answer = self.login.security(caller, &self.controllers_file)?.ask(own, &request, 0).await;
             judge("the removal of a broker", answer.map(|answer| answer.error_code), KafkaError::BrokerIdNotRegistered);
-            if let Some(security) = self.login.relay_endpoints(caller).filter(|_| has_relay) {
+            if has_relay && let Some(security) = self.login.relay_endpoints(caller) {
                 let port = split_address(&controllers.relay_address(BETWEEN_BROKERS)?).ok_or_else(unusable)?.1;
                 let request = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(NO_BROKER));
                 let answer = security?.ask((own.0, port), &request, 0).await;

@@ -19,7 +19,9 @@ pub(super) fn keep(folder: &Path, data_dir: &Path, found: &[DumpAgreement]) -> R
     let mut files: Vec<PathBuf> = log_files(data_dir, ".log")?.into_iter().take_while(small).collect();
     let snapshots: Vec<PathBuf> = log_files(data_dir, ".checkpoint")?.into_iter().filter(small).collect();
     files.extend(snapshots.first().cloned());
-    files.extend(snapshots.last().filter(|_| snapshots.len() > 1).cloned());
+    if let [_, .., last] = &snapshots[..] {
+        files.push(last.clone());
+    }
     let mut counted = String::from("file\ttype\tversion\trecords\n");
     for file in &files {
         let told = found.iter().find(|agreement| agreement.file == *file);

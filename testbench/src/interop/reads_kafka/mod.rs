@@ -211,7 +211,8 @@ async fn read_all(
         findings.add_not_run(format!("{name}: there were only {counts}"));
     }
     read.clusters += 1;
-    (read.segments, read.snapshots) = (read.segments + segments.len(), read.snapshots + files.len());
+    read.segments += segments.len();
+    read.snapshots += files.len();
     files.extend(segments);
     let found = compare_dumps(kafka, &files).await?;
     for DumpAgreement { file, theirs, unknown, differences } in &found {

@@ -224,6 +224,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<PartFindings, Failure> {
         (never, _) = join(cluster.produce(), probe.run(&cluster)) => match never {},
     };
     site.check_messages(0).await;
-    run.checks().into_iter().filter(|check| !check.holds).for_each(|check| findings.add_problem(check.seen));
+    for check in run.checks().into_iter().filter(|check| !check.holds) {
+        findings.add_problem(check.seen);
+    }
     Ok(findings)
 }

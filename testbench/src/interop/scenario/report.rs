@@ -52,7 +52,9 @@ pub(super) fn findings(reports: &[ScenarioReport]) -> PartFindings {
     let mut findings = PartFindings::new();
     let head = ["scenario", "result", "checks that hold", "seconds"].map(str::to_owned);
     let rows: Vec<_> = std::iter::once(head).chain(reports.iter().map(ScenarioReport::row)).collect();
-    columns(&rows, 2).into_iter().for_each(|line| findings.add_line(line));
+    for line in columns(&rows, 2) {
+        findings.add_line(line);
+    }
     for ScenarioReport { scenario, checks, stopped_by, logs, .. } in reports {
         for ScenarioCheck { promise, seen, .. } in checks.iter().filter(|check| !check.holds) {
             findings.add_problem(format!("{scenario}: not true: {promise} ({seen})"));

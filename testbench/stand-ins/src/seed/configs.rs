@@ -73,7 +73,10 @@ pub(super) fn brokers(seed: u64, brokers: u32) -> impl Iterator<Item = SeedNode>
         move |(index, (id, entries, why))| {
             let mut random = SeededRandom::of(seed, "broker config", index as u64);
             let entries: Vec<_> = entries.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-            let name = id.map_or_else(|| name::DEFAULT.to_owned(), |id| id.to_string());
+            let name = match id {
+                Some(id) => id.to_string(),
+                None => name::DEFAULT.to_owned(),
+            };
             SeedNode::new(
                 SeedFamily::BrokerConfigs,
                 format!("/config/brokers/{name}"),

@@ -54,7 +54,8 @@ impl HeldBrokers {
     /// Makes the first broker the controller, unless there is one, or there has been another since the start: a broker
     /// whose role was claimed does not take it back.
     async fn take_controller(&self) -> Result<(), ZkError> {
-        let (Some(broker), Some(epoch)) = (self.brokers.first(), self.controller_epoch) else { return Ok(()) };
+        let Some(broker) = self.brokers.first() else { return Ok(()) };
+        let Some(epoch) = self.controller_epoch else { return Ok(()) };
         let create = ZkOp::Create {
             path: CONTROLLER.to_owned(),
             data: controller(broker).into(),

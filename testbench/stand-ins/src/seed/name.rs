@@ -24,7 +24,10 @@ pub(super) fn sanitised(name: &str) -> String {
 
 /// The znode of an entity; `None` is the default entity.
 pub(super) fn entity(name: Option<&str>) -> String {
-    name.map_or_else(|| DEFAULT.to_owned(), sanitised)
+    match name {
+        Some(name) => sanitised(name),
+        None => DEFAULT.to_owned(),
+    }
 }
 
 #[cfg(test)]

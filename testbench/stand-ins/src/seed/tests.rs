@@ -16,7 +16,11 @@ fn blueprint(change: impl FnOnce(&mut SeedOptions)) -> ClusterBlueprint {
 fn blueprints() -> Vec<ClusterBlueprint> {
     let sizes = [(6, 3), (1, 1), (2, 1), (3, 3), (40, 5)];
     let sized = sizes.map(|(brokers, replication_factor)| {
-        blueprint(|o| (o.brokers, o.replication_factor, o.seed) = (brokers, replication_factor, u64::from(brokers)))
+        blueprint(|options| {
+            options.brokers = brokers;
+            options.replication_factor = replication_factor;
+            options.seed = u64::from(brokers);
+        })
     });
     sized.into_iter().chain([blueprint(|o| o.awkward = false), blueprint(|o| o.topics = 0)]).collect()
 }
@@ -227,7 +231,11 @@ fn a_plain_cluster_has_nothing_awkward_but_what_all_have() {
 
 #[test]
 fn topics_at_the_limit_still_fit_into_a_request() {
-    let blueprint = blueprint(|o| (o.topics, o.partitions_per_topic, o.brokers) = (1, 30_000, 10_000));
+    let blueprint = blueprint(|options| {
+        options.topics = 1;
+        options.partitions_per_topic = 30_000;
+        options.brokers = 10_000;
+    });
     let largest = blueprint.nodes().map(|node| node.data.len()).max().unwrap();
     assert!(largest < (1 << 20) - 4096, "{largest}");
 }

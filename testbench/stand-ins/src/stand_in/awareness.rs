@@ -198,7 +198,7 @@ impl StandIns {
     ) -> MetadataLag {
         let name = image.topics().name(at.topic_id);
         let now = image.topics().partition(at.topic_id, at.partition);
-        let (Some(name), Some(now)) = (name, now) else { return MetadataLag::default() };
+        let Some((name, now)) = name.zip(now) else { return MetadataLag::default() };
         let place = (TopicName(StrBytes::from_string(name.to_string())), at.partition.0);
         let runs = |id: &NodeId| alive.binary_search(&id.0).is_ok();
         let leader = BrokerId(now.leader.unwrap_or(NodeId::NONE).0);

@@ -43,7 +43,7 @@ impl ControllerAddresses {
     /// The leader, if it is known; otherwise the controller after `last`, which could not help.
     pub(crate) fn whom_to_ask(&self, last: Option<i32>) -> Option<(i32, &str)> {
         let leader = self.leader.load(Ordering::Relaxed);
-        let known = self.addresses.get_key_value(&leader).filter(|_| last != Some(leader));
+        let known = if last == Some(leader) { None } else { self.addresses.get_key_value(&leader) };
         let after = last.unwrap_or(NONE);
         let next = self.addresses.iter().find(|(id, _)| **id > after).or_else(|| self.addresses.iter().next());
         known.or(next).map(|(id, at)| (*id, at.as_str()))

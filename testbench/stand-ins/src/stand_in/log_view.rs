@@ -39,16 +39,19 @@ impl Default for IndexedImage {
 
 /// The leader of a partition, if it is under-replicated.
 fn leader_of_short(now: &PartitionRegistration) -> Option<NodeId> {
-    now.leader.filter(|_| now.isr.len() < now.replicas.len())
+    if now.isr.len() < now.replicas.len() { now.leader } else { None }
 }
 
 impl IndexedImage {
     fn replay(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         for batch in batches(bytes) {
             let header = batch.header();
-            let values = batch.records().flatten().filter(|_| !header.control).map(|record| record.value);
-            let records: Result<Vec<_>, _> = values.map(VersionedRecord::decode).collect();
-            let records = records.map_err(Failure::from_error)?;
+            let mut records = Vec::new();
+            if !header.control {
+                for record in batch.records().flatten() {
+                    records.push(VersionedRecord::decode(record.value).map_err(Failure::from_error)?);
+                }
+            }
             let base = header.base_offset;
             let end = header.end_offset();
             let replayed = self.loader.replay_batch(base, end, header.epoch, header.timestamp, &records);

@@ -123,7 +123,10 @@ impl MetadataCache {
             let code = KafkaError::UnknownTopicOrPartition.code();
             MetadataResponseTopic::default().with_name(Some(name.clone())).with_error_code(code)
         };
-        self.topics.get(name).map_or_else(unknown, |topic| described(name, topic))
+        match self.topics.get(name) {
+            Some(topic) => described(name, topic),
+            None => unknown(),
+        }
     }
 }
 
@@ -247,8 +250,12 @@ mod tests {
         let mut caches = [(); 2].map(|()| MetadataCache::new("c", "IN", CachedTopics::new()));
         let orders = sent(&told("orders", 1));
         let payments = sent(&told("payments", 1));
-        caches.iter_mut().for_each(|cache| cache.update(&orders));
-        caches.iter_mut().for_each(|cache| cache.update(&payments));
+        for cache in &mut caches {
+            cache.update(&orders);
+        }
+        for cache in &mut caches {
+            cache.update(&payments);
+        }
         assert!(caches[0].topics.ptr_eq(&caches[1].topics));
         let known = Arc::clone(&caches[0].topics[&TopicName(text("orders"))]);
         caches[1].update(&sent(&told("orders", 1)));
@@ -269,7 +276,9 @@ mod tests {
         let mut all = told("orders", 3);
         all._type = FULL;
         let all = sent(&all);
-        caches.iter_mut().for_each(|cache| cache.update(&all));
+        for cache in &mut caches {
+            cache.update(&all);
+        }
         assert!(caches[0].topics.ptr_eq(&caches[1].topics));
         // A broker that has another topic keeps it.
         caches[0].update(&sent(&told("payments", 1)));

@@ -172,7 +172,8 @@ impl StandIns {
         let mut running = JoinSet::new();
         running.spawn(serve::serve(Arc::clone(broker), broker.listen().await?));
         let port = u16::try_from(broker.address.port).unwrap_or_default();
-        let (connector, session) = (Arc::clone(connector), connector.connect().await?);
+        let session = connector.connect().await?;
+        let connector = Arc::clone(connector);
         let all = Arc::clone(&self.all);
         let registration = SeedBroker::listening(broker.id.0, &broker.address.host, port, STARTED_MS);
         let own = ZkMembership { broker: Arc::clone(broker), all, registration, connector, session };
@@ -223,12 +224,16 @@ impl StandIns {
 
     /// Has all brokers announce no later version of any request, so that they pass for an older release.
     pub fn limit_versions(&self, max_inclusive: i16) {
-        self.all.iter().for_each(|broker| broker.memory().description.version_max_inclusive = Some(max_inclusive));
+        for broker in self.all.iter() {
+            broker.memory().description.version_max_inclusive = Some(max_inclusive);
+        }
     }
 
     /// Followers that were behind when the brokers were started keep up from now on.
     pub fn keep_up(&self) {
-        self.all.iter().for_each(|broker| broker.memory().replicas.keep_up());
+        for broker in self.all.iter() {
+            broker.memory().replicas.keep_up();
+        }
     }
 
     /// The ids of the running brokers that report this controller to their clients.
@@ -282,7 +287,10 @@ impl StandIns {
 
     /// The image of the controllers' log, as far as it has been read; empty before the controllers are known.
     pub fn image(&self) -> MetadataImage {
-        self.quorum.get().map_or_else(MetadataImage::empty, |quorum| quorum.log.now().image.clone())
+        match self.quorum.get() {
+            Some(quorum) => quorum.log.now().image.clone(),
+            None => MetadataImage::empty(),
+        }
     }
 
     /// Waits until [`Self::image`] has everything that was committed when this was called.
@@ -314,7 +322,9 @@ impl StandIns {
     /// expired.
     pub async fn die(&self, id: i32) {
         let running = self.running().remove(&id);
-        if let (Some(mut running), Some(broker)) = (running, self.of(id)) {
+        if let Some(mut running) = running
+            && let Some(broker) = self.of(id)
+        {
             broker.world.note_leaving(broker.id);
             running.shutdown().await;
         }

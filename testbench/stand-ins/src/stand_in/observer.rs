@@ -86,7 +86,7 @@ impl LogObserver {
         self.leader_epoch = self.leader_epoch.max(data.current_leader.leader_epoch);
         self.controllers.note_leader(leader);
         if data.error_code != 0 {
-            self.last = Some(id).filter(|id| *id != leader);
+            self.last = if id == leader { None } else { Some(id) };
             return Err(Failure::failed(format!("error {} to a Fetch of the log", data.error_code)));
         }
         self.controllers.note_leader(id);

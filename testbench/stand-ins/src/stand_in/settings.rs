@@ -85,7 +85,9 @@ impl SelfDescription {
     pub(super) fn list_versions(&self) -> ApiVersionsResponse {
         let mut answer = api_versions();
         let limit = self.version_max_inclusive.unwrap_or(i16::MAX);
-        answer.api_keys.iter_mut().for_each(|api| api.max_version = api.max_version.min(limit));
+        for api in &mut answer.api_keys {
+            api.max_version = api.max_version.min(limit);
+        }
         answer
     }
 
@@ -93,7 +95,9 @@ impl SelfDescription {
     pub(super) fn list_settings(&self, own: BrokerId, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
         let mut answer = describe(own, request);
         let text = |text: &str| StrBytes::from_string(text.to_owned());
-        for (result, asked) in answer.results.iter_mut().zip(&request.resources).filter(|(it, _)| it.error_code == 0) {
+        for (result, asked) in
+            answer.results.iter_mut().zip(&request.resources).filter(|(result, _)| result.error_code == 0)
+        {
             let is_wanted =
                 |name: &str| asked.configuration_keys.as_ref().is_none_or(|keys| keys.contains(&text(name)));
             for (name, value) in self.file.iter().filter(|(name, _)| is_wanted(name)) {

@@ -43,7 +43,9 @@ impl ZkMembership {
         let stat = self.session.exists(&self.registration.path).await?;
         let mut memory = self.broker.memory();
         // With migration settings, the broker's epoch is that of its registration with the controllers.
-        if let Some(stat) = stat.filter(|_| memory.controllers.is_none()) {
+        if let Some(stat) = stat
+            && memory.controllers.is_none()
+        {
             memory.epoch = stat.czxid;
         }
         Ok(())
@@ -112,7 +114,9 @@ impl ZkMembership {
         match self.session.multi(vec![create, raise]).await {
             Ok(_) => {
                 let live: BTreeMap<_, _> = self.all.iter().map(|broker| (broker.id, broker.address.clone())).collect();
-                self.all.iter().for_each(|broker| broker.memory().govern(self.broker.id, epoch, live.clone()));
+                for broker in self.all.iter() {
+                    broker.memory().govern(self.broker.id, epoch, live.clone());
+                }
                 Ok(())
             }
             // Another broker was quicker.

@@ -26,7 +26,9 @@ pub fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: &Path) 
     let classes = folder.join("classes");
     let unwritten = |error: std::io::Error| Failure::failed(format!("{}: {error}", folder.display()));
     fs::create_dir_all(&source_folder).map_err(unwritten)?;
-    sources.iter().try_for_each(|(name, text)| fs::write(source_folder.join(name), text)).map_err(unwritten)?;
+    for (name, text) in sources {
+        fs::write(source_folder.join(name), text).map_err(unwritten)?;
+    }
     let compiled = std::process::Command::new(java)
         .args(JAVA_QUICK_START)
         .args(["-cp", jars, "org.eclipse.jdt.internal.compiler.batch.Main"])

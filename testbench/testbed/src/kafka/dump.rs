@@ -111,7 +111,9 @@ impl KafkaDump {
             if line.starts_with("Dumping ") || parts.is_empty() {
                 parts.push(String::new());
             }
-            parts.last_mut().into_iter().for_each(|part| *part += &format!("{line}\n"));
+            if let Some(part) = parts.last_mut() {
+                *part += &format!("{line}\n");
+            }
         }
         parts.iter().map(|part| Self::parse(part)).collect()
     }

@@ -245,7 +245,7 @@ pub fn differences(kafkas: &DumpSummary, ours: &DumpSummary) -> Vec<String> {
 
 /// The fields that differ between two objects; if both have `data`, the fields within it.
 fn fields_that_differ(theirs: &Value, own: &Value, secret: bool, place: &str) -> Vec<String> {
-    let (Value::Object(theirs), Value::Object(own)) = (theirs, own) else {
+    let Some((theirs, own)) = theirs.as_object().zip(own.as_object()) else {
         let what = if secret { "a secret".to_owned() } else { format!("Kafka prints {theirs}, we {own}") };
         return if theirs == own { Vec::new() } else { vec![format!("{place}: {what}")] };
     };

@@ -132,7 +132,9 @@ impl KafkaInstallation {
         let quick = JAVA_QUICK_START.iter().chain(&["-XX:-UsePerfData"]);
         let mut arguments = self.classes.options();
         arguments.extend_from_slice(&self.options);
-        arguments.extend(self.agent.clone().filter(|_| program == KafkaProgram::Server));
+        if program == KafkaProgram::Server {
+            arguments.extend(self.agent.clone());
+        }
         arguments.extend(quick.chain(options).chain(&["-cp", &self.class_path, class]).map(|&word| word.to_owned()));
         Ok(arguments)
     }

@@ -54,5 +54,16 @@ pub fn topic_name(name: &str) -> TopicName {
 
 /// Turns one of Kafka's error codes into its name.
 pub fn check_code(error_code: i16) -> Result<(), Failure> {
-    ResponseError::try_from_code(error_code).map_or(Ok(()), |error| Err(Failure::failed(format!("{error:?}"))))
+    match ResponseError::try_from_code(error_code) {
+        Some(error) => Err(Failure::failed(format!("{error:?}"))),
+        None => Ok(()),
+    }
+}
+
+/// Fails with the name of the first error among the codes of a response, which has one for each topic, for example.
+pub fn check_codes(error_codes: impl IntoIterator<Item = i16>) -> Result<(), Failure> {
+    for error_code in error_codes {
+        check_code(error_code)?;
+    }
+    Ok(())
 }

@@ -80,9 +80,9 @@ impl OffsetLedger {
         let response = coordinator.ask(&request, 5).await?;
         check_code(response.error_code)?;
         let mut stored = BTreeMap::new();
-        for it in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            check_code(it.error_code)?;
-            stored.insert(it.partition_index, it.committed_offset);
+        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            check_code(partition.error_code)?;
+            stored.insert(partition.partition_index, partition.committed_offset);
         }
         let loss = |(partition, offset): (i32, i64)| {
             let stored = stored.get(&partition).copied().unwrap_or(-1);

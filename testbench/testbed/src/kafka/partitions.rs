@@ -42,7 +42,10 @@ pub struct PartitionMetadata {
 impl fmt::Display for PartitionMetadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { topic, partition, leader, replicas, isr } = self;
-        let leader = leader.map_or_else(|| "no broker".to_owned(), |id| id.to_string());
+        let leader = match leader {
+            Some(id) => id.to_string(),
+            None => "no broker".to_owned(),
+        };
         write!(f, "{topic}-{partition}: led by {leader}, replicas {replicas:?}, in sync {isr:?}")
     }
 }
@@ -73,12 +76,12 @@ pub async fn ask_for_metadata(mut connection: KafkaConnection) -> Result<Cluster
     let answer = connection.ask(&request, VERSION).await?;
     let topics = answer.topics.iter().flat_map(|topic| {
         let name = topic.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default();
-        topic.partitions.iter().map(move |it| PartitionMetadata {
+        topic.partitions.iter().map(move |partition| PartitionMetadata {
             topic: name.clone(),
-            partition: it.partition_index,
-            leader: Some(it.leader_id.0).filter(|id| *id >= 0 && it.error_code == 0),
-            replicas: ids(&it.replica_nodes),
-            isr: ids(&it.isr_nodes),
+            partition: partition.partition_index,
+            leader: if partition.error_code == 0 { to_broker_id(partition.leader_id.0) } else { None },
+            replicas: ids(&partition.replica_nodes),
+            isr: ids(&partition.isr_nodes),
         })
     });
     Ok(ClusterMetadata {
@@ -87,7 +90,12 @@ pub async fn ask_for_metadata(mut connection: KafkaConnection) -> Result<Cluster
             .iter()
             .map(|broker| (broker.node_id.0, format!("{}:{}", broker.host, broker.port)))
             .collect(),
-        controller: Some(answer.controller_id.0).filter(|id| *id >= 0),
+        controller: to_broker_id(answer.controller_id.0),
         partitions: topics.collect(),
     })
+}
+
+/// Kafka writes -1 for "no broker".
+fn to_broker_id(id: i32) -> Option<i32> {
+    if id < 0 { None } else { Some(id) }
 }

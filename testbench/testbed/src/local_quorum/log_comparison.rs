@@ -45,9 +45,9 @@ type BatchesByOffset = BTreeMap<Offset, Vec<u8>>;
 
 /// The offset at which two logs differ, if they do within what both have.
 fn compare(one: &BatchesByOffset, other: &BatchesByOffset, agreement: &mut LogAgreement) -> Result<(), Offset> {
-    let (Some(first), Some(last)) =
-        (one.keys().next().max(other.keys().next()), one.keys().next_back().min(other.keys().next_back()))
-    else {
+    let first = one.keys().next().max(other.keys().next());
+    let last = one.keys().next_back().min(other.keys().next_back());
+    let Some((first, last)) = first.zip(last) else {
         return Ok(());
     };
     if first > last {

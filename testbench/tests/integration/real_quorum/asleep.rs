@@ -142,7 +142,9 @@ async fn a_leader_that_dies_while_it_copies_and_stays_dead_does_not_hold_up_the_
     };
     let dead = tokio::time::timeout(PATIENCE, dies).await.unwrap();
     std::fs::remove_file(folder.path().join("fate")).unwrap();
-    IDS.into_iter().for_each(|id| fleet.kill(id));
+    for id in IDS {
+        fleet.kill(id);
+    }
     for id in IDS.into_iter().filter(|id| *id != dead) {
         fleet.start_member(id).unwrap();
     }
@@ -155,8 +157,9 @@ async fn a_leader_that_dies_while_it_copies_and_stays_dead_does_not_hold_up_the_
     );
 
     fleet.start_member(dead).unwrap();
-    let agree =
-        |view: &FleetView| view.dual_writer().is_some_and(|(_, it)| it.decision.as_deref() == Some("DUAL_WRITE"));
+    let agree = |view: &FleetView| {
+        view.dual_writer().is_some_and(|(_, status)| status.decision.as_deref() == Some("DUAL_WRITE"))
+    };
     fleet.wait("all agree again", PATIENCE, agree).await.unwrap();
     ends_well(fleet, leader, folder.path(), &server).await;
 }
@@ -173,7 +176,9 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
     let order = ControlRequest::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
     ask::<RollbackReport>(&fleet.data_dir(leader), &order, |_| {}).await.unwrap_err();
     std::fs::remove_file(folder.path().join("fate")).unwrap();
-    IDS.into_iter().for_each(|id| fleet.kill(id));
+    for id in IDS {
+        fleet.kill(id);
+    }
     for id in IDS {
         fleet.start_member(id).unwrap();
     }

@@ -197,7 +197,9 @@ impl Trio {
 
     pub(crate) fn cut(&self, id: NodeId, from: From) {
         if from != From::ZooKeeper {
-            self.ways_of(id).for_each(Route::cut);
+            for route in self.ways_of(id) {
+                route.cut();
+            }
         }
         if from != From::Peers {
             self.to_zookeeper[&id].set_frozen(true);
@@ -207,7 +209,9 @@ impl Trio {
     /// Repairs the connections. Requests that were on their way are lost, as behind a router that restarted.
     pub(crate) fn repair(&self, id: NodeId, from: From) {
         if from != From::ZooKeeper {
-            self.ways_of(id).for_each(Route::repair);
+            for route in self.ways_of(id) {
+                route.repair();
+            }
         }
         if from != From::Peers {
             self.to_zookeeper[&id].set_frozen(false);

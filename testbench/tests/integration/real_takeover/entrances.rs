@@ -134,7 +134,7 @@ pub(crate) const RESTARTS: [&str; 2] = ["migrate --dry-run --brokers 1", "migrat
 #[test]
 fn every_blocker_has_a_row_or_a_reason_to_have_none() {
     for code in Code::ALL.iter().filter(|code| code.severity() == Severity::Blocker) {
-        let has_row = BLOCKERS.iter().any(|(it, ..)| it == code) || unfit_clusters::is_caused(*code);
+        let has_row = BLOCKERS.iter().any(|(blocker, ..)| blocker == code) || unfit_clusters::is_caused(*code);
         assert_ne!(has_row, NOT_CAUSED.contains(code), "{code:?}");
     }
 }

@@ -194,7 +194,7 @@ const CHECKED_TOGETHER: [&[Code]; 4] = {
 
 /// Whether this blocker is caused here.
 pub(crate) fn is_caused(code: Code) -> bool {
-    ROWS.iter().any(|(it, ..)| *it == code)
+    ROWS.iter().any(|(caused, ..)| *caused == code)
 }
 
 /// A cluster with its machines, and with the file and the data directory of a controller.
@@ -251,7 +251,9 @@ impl<'a> ClusterUnderTest<'a> {
                 VersionsUpTo(version) => brokers.limit_versions(version),
                 Refusing(request) => {
                     let fault = FaultTrigger { request, how: FaultBehaviour::Refused };
-                    (1..=BROKERS).for_each(|id| brokers.set_fault(id, Some(fault)));
+                    for id in 1..=BROKERS {
+                        brokers.set_fault(id, Some(fault));
+                    }
                 }
                 Znode(path, data) => match session.exists(path).await.unwrap() {
                     Some(_) => write(ZkOp::set_data(path, data, None)).await,

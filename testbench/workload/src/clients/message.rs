@@ -130,7 +130,9 @@ mod tests {
     fn of_many_examples_only_the_first_are_kept() {
         let mut counted = CountedExamples::default();
         assert!(counted.is_none());
-        (0..100).for_each(|number| counted.add(number));
+        for number in 0..100 {
+            counted.add(number);
+        }
         assert_eq!(counted.to_string(), "100 (0; 1; 2; 3; 4; ...)");
     }
 }

@@ -64,7 +64,10 @@ impl PauseTracker {
 
     /// Adds an event. The first event ends no pause, because the client was still starting.
     pub(crate) fn add_event(&mut self, at: ElapsedMillis, partition: u32) {
-        let Some(phase) = self.phases.last_mut().filter(|_| !self.over) else { return };
+        if self.over {
+            return;
+        }
+        let Some(phase) = self.phases.last_mut() else { return };
         phase.events += 1;
         if let Some(last) = self.last.replace(at) {
             phase.longest_ms = phase.longest_ms.max(at.since(last));
@@ -82,7 +85,10 @@ impl PauseTracker {
 
     /// No events are expected from now on. The time since the last event also counts as a pause.
     pub(crate) fn end(&mut self, at: ElapsedMillis) {
-        let Some(phase) = self.phases.last_mut().filter(|_| !self.over) else { return };
+        if self.over {
+            return;
+        }
+        let Some(phase) = self.phases.last_mut() else { return };
         if let Some(last) = self.last {
             phase.longest_ms = phase.longest_ms.max(at.since(last));
         }

@@ -162,7 +162,10 @@ impl WorkloadPlan {
             .with("max.block.ms", PATIENCE_MS)
             .with("linger.ms", 5);
         let mut arguments = self.at_sasl(topic);
-        let rate = rate.map_or_else(|| "-1".to_owned(), |rate| rate.to_string());
+        let rate = match rate {
+            Some(rate) => rate.to_string(),
+            None => "-1".to_owned(),
+        };
         let run = run.to_string();
         let keys = KEYS.to_string();
         let options = ["--acks", "-1", "--throughput", &rate, "--value-prefix", &run, "--repeating-keys", &keys];

@@ -173,8 +173,12 @@ pub(super) fn sent(
 pub(super) fn seen(read: &[PlacedMessage], stored: &StoredMessages) -> ConsumerResults {
     let once = StoredMessages::new(read);
     let [mut missed, mut vanished] = [CountedExamples::default(), CountedExamples::default()];
-    stored.by_place.iter().filter(|message| !once.has(message)).for_each(|message| missed.add(message));
-    once.by_place.iter().filter(|message| !stored.has(message)).for_each(|message| vanished.add(message));
+    for message in stored.by_place.iter().filter(|message| !once.has(message)) {
+        missed.add(message);
+    }
+    for message in once.by_place.iter().filter(|message| !stored.has(message)) {
+        vanished.add(message);
+    }
     let read = read.len() as u64;
     ConsumerResults { read, again: read - once.len(), missed, vanished }
 }
@@ -185,8 +189,12 @@ pub(super) fn copied(input: &StoredMessages, output: &StoredMessages) -> CopyRes
         stored.places(message.value).iter().any(|place| place.partition == message.partition)
     };
     let [mut missing, mut foreign] = [CountedExamples::default(), CountedExamples::default()];
-    input.by_place.iter().filter(|message| !is_in(output, message)).for_each(|message| missing.add(message));
-    output.by_place.iter().filter(|message| !is_in(input, message)).for_each(|message| foreign.add(message));
+    for message in input.by_place.iter().filter(|message| !is_in(output, message)) {
+        missing.add(message);
+    }
+    for message in output.by_place.iter().filter(|message| !is_in(input, message)) {
+        foreign.add(message);
+    }
     CopyResults { stored: output.len(), missing, foreign, twice: output.twice(), out_of_order: output.out_of_order() }
 }
 
@@ -370,7 +378,8 @@ mod tests {
 
             let mut swapped = told.clone();
             let other = (at + 1) % told.len();
-            (swapped[at].value, swapped[other].value) = (told[other].value, told[at].value);
+            swapped[at].value = told[other].value;
+            swapped[other].value = told[at].value;
             assert_eq!(
                 counts(&sent(&told, CountedExamples::default(), &StoredMessages::new(&swapped)))[1],
                 2,

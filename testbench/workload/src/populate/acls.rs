@@ -69,11 +69,21 @@ impl AclGrant {
         let mut arguments =
             vec!["--add".to_owned(), "--resource-pattern-type".to_owned(), self.pattern.word().to_owned()];
         let mut option = |name: &str, value: &str| arguments.extend([name.to_owned(), value.to_owned()]);
-        self.operations.iter().for_each(|operation| option("--operation", operation));
-        self.allow.0.iter().for_each(|principal| option("--allow-principal", principal));
-        self.allow.1.iter().for_each(|host| option("--allow-host", host));
-        self.deny.0.iter().for_each(|principal| option("--deny-principal", principal));
-        self.deny.1.iter().for_each(|host| option("--deny-host", host));
+        for operation in &self.operations {
+            option("--operation", operation);
+        }
+        for principal in &self.allow.0 {
+            option("--allow-principal", principal);
+        }
+        for host in &self.allow.1 {
+            option("--allow-host", host);
+        }
+        for principal in &self.deny.0 {
+            option("--deny-principal", principal);
+        }
+        for host in &self.deny.1 {
+            option("--deny-host", host);
+        }
         for (resource, name) in &self.resources {
             match resource {
                 GrantResource::Cluster => arguments.push(resource.option().to_owned()),

@@ -185,7 +185,7 @@ impl ToolAddresses {
             by_broker.entry(config.broker).or_default().push((&config.key, &config.value));
         }
         let present: Vec<i32> = made.topics.iter().flat_map(|topic| topic.replicas.iter().flatten().copied()).collect();
-        let alter = |(broker, pairs): (Option<i32>, Vec<(&str, &str)>)| match broker {
+        let alter = |(broker, mut pairs): (Option<i32>, Vec<(&str, &str)>)| match broker {
             None => self.at_brokers(KafkaProgram::Configs).and(["--entity-type", "brokers", "--entity-default"]).and([
                 "--alter".to_owned(),
                 "--add-config".to_owned(),
@@ -204,8 +204,10 @@ impl ToolAddresses {
                     ("password.encoder.cipher.algorithm", "AES/GCM/NoPadding"),
                     ("password.encoder.iterations", "2048"),
                 ];
-                let encoder = encoder.into_iter().filter(|_| !present.contains(&id));
-                let pairs = settings(pairs.into_iter().chain(encoder));
+                if !present.contains(&id) {
+                    pairs.extend(encoder);
+                }
+                let pairs = settings(pairs);
                 at.and(["--alter", "--entity-type", "brokers", "--entity-name", &id_text, "--add-config", &pairs])
             }
         };
@@ -293,7 +295,7 @@ impl WantedToken {
         Some(PopulatedToken {
             id: columns.next()?,
             hmac: columns.next()?,
-            owner: self.owner.map_or_else(|| requester.clone(), str::to_owned),
+            owner: self.owner.unwrap_or(&requester).to_owned(),
             requester,
             renewers: self.renewers.iter().map(|&renewer| renewer.to_owned()).collect(),
             renewed: self.renewed,

@@ -51,7 +51,9 @@ pub(super) fn plan(release: TestedRelease, brokers: &[i32], options: &PopulateOp
 /// Keeps only the topic `orders`, which takes any message, and leaves it empty.
 pub(super) fn reduce_to_sample(made: &mut CreatedMetadata) {
     made.topics.truncate(1);
-    made.topics.iter_mut().for_each(|topic| topic.configs = texts(&[("retention.ms", "86400000")]));
+    for topic in &mut made.topics {
+        topic.configs = texts(&[("retention.ms", "86400000")]);
+    }
     made.users.truncate(1);
     made.quotas.truncate(2);
     made.grants.truncate(1);

@@ -142,7 +142,9 @@ async fn a_stopped_cluster_is_exported_once_and_whole() {
     assert!(refused.to_string().contains("formatted already"), "{refused}");
     crate::documents::assert_fields_are_documented(done.keys().map(String::as_str));
     let nested = ["log_directories", "config_changes"].map(|field| done[field][0].as_object().unwrap());
-    crate::documents::assert_fields_are_documented(nested.into_iter().flat_map(|it| it.keys().map(String::as_str)));
+    crate::documents::assert_fields_are_documented(
+        nested.into_iter().flat_map(|object| object.keys().map(String::as_str)),
+    );
 }
 
 #[tokio::test]
@@ -218,7 +220,7 @@ async fn an_export_again_into_another_directory_gives_the_same_snapshot() {
     let partition = stage.out().join("__cluster_metadata-0");
     let snapshot = |folder: &Path| {
         let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-        let snapshot = files.filter(|file| file.extension().is_some_and(|it| it == "checkpoint"));
+        let snapshot = files.filter(|file| file.extension().is_some_and(|extension| extension == "checkpoint"));
         snapshot.map(|file| std::fs::read(file).unwrap()).next().unwrap()
     };
     let first = snapshot(&partition);

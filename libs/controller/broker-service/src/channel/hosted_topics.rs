@@ -59,15 +59,17 @@ mod tests {
     #[test]
     fn a_broker_that_lists_no_directory_has_refused() {
         let topic = |name, numbers: &[i32]| {
-            let partitions =
-                numbers.iter().map(|it| DescribeLogDirsPartition::default().with_partition_index(*it)).collect();
+            let partitions = numbers
+                .iter()
+                .map(|number| DescribeLogDirsPartition::default().with_partition_index(*number))
+                .collect();
             DescribeLogDirsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
         };
         let read = |directories: Vec<Vec<DescribeLogDirsTopic>>| {
-            let results = directories.into_iter().map(|it| DescribeLogDirsResult::default().with_topics(it));
+            let results = directories.into_iter().map(|topics| DescribeLogDirsResult::default().with_topics(topics));
             read_topics(&DescribeLogDirsResponse::default().with_results(results.collect()))
                 .ok()
-                .map(|it| it.partitions)
+                .map(|hosted| hosted.partitions)
         };
         assert_eq!(read(vec![]), None);
         assert_eq!(read(vec![vec![]]), Some([].into()));

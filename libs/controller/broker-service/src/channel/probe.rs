@@ -372,9 +372,9 @@ mod tests {
             settings: Result<BrokerSettings, SettingsDenied>,
         ) -> Vec<String> {
             let version = settings
-                .map(|it| it.get(PROTOCOL_VERSION).unwrap().to_owned())
+                .map(|settings| settings.get(PROTOCOL_VERSION).unwrap().to_owned())
                 .unwrap_or_else(|denial| denial.to_string());
-            Some(version).filter(|it| it != self.0).into_iter().collect()
+            if version == self.0 { Vec::new() } else { vec![version] }
         }
     }
 

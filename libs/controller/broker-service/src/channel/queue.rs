@@ -243,7 +243,7 @@ mod tests {
         let seen = |answered_everything, told: Option<i64>, waits: Option<i64>| {
             let now = queue.delivery();
             assert_eq!((now.answered_everything, now.delivered_end), (answered_everything, told.map(Offset)));
-            assert_eq!(now.unanswered.map(|it| it.end), waits.map(Offset));
+            assert_eq!(now.unanswered.map(|unanswered| unanswered.end), waits.map(Offset));
             now.refused
         };
         seen(false, None, Some(7));

@@ -556,7 +556,7 @@ async fn a_deletion_that_is_refused_for_an_outdated_epoch_is_not_answered() {
     respond(&mut stream, header.correlation_id, &refusal, 7).await;
     let mut broker_errors = channel.watch_broker_errors();
     tokio::select! {
-        broker_errors = broker_errors.wait_for(|it| !it.is_empty()) => assert!(broker_errors.unwrap()[&NodeId(1)].contains("refuses to delete")),
+        broker_errors = broker_errors.wait_for(|errors| !errors.is_empty()) => assert!(broker_errors.unwrap()[&NodeId(1)].contains("refuses to delete")),
         () = async { while channel.taken()[&NodeId(1)].end == Offset(1) { tokio::task::yield_now().await } } => {}
     }
     assert_eq!(channel.taken()[&NodeId(1)].end, Offset(1));

@@ -376,14 +376,16 @@ mod tests {
             )])
         };
         assert!(due(epoch).is_empty(), "it was not asked yet");
-        evidence
-            .note(id, epoch, |it| (it.requests.reported_controller, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
+        evidence.note(id, epoch, |broker| {
+            broker.requests.reported_controller = Some(NodeId(3000));
+            broker.min_in_sync = Some(2);
+        });
         assert!(due(epoch).is_empty(), "it may be unable to reach the controller");
         evidence.note_request(id, epoch, RequestKind::ProducerIds);
         assert_eq!(due(epoch), [(id, Some(2))].into());
         assert!(due(BrokerEpoch(9)).is_empty(), "another run has proved nothing");
         assert_eq!(evidence.read_requests(id, BrokerEpoch(9)), ObservedRequests::default());
-        evidence.note(id, epoch, |it| it.is_prompted = true);
+        evidence.note(id, epoch, |broker| broker.is_prompted = true);
         assert!(due(epoch).is_empty(), "once is enough");
     }
 }

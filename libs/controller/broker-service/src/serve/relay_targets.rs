@@ -246,7 +246,7 @@ mod tests {
             Request::DeleteAcls(Default::default()),
             Request::CreateDelegationToken(Default::default()),
         ];
-        let admins = ["User:admin", "Login:root"].map(|it| it.parse().unwrap()).into();
+        let admins = ["User:admin", "Login:root"].map(|name| name.parse().unwrap()).into();
         let mut named = NamedUsers { admins, ..NamedUsers::default() };
         for (has_authorizer, has_builder, user, expected) in [
             (false, false, "guest", [false; 4]),
@@ -256,15 +256,16 @@ mod tests {
             (false, true, "root", [false, false, false, true]),
         ] {
             named.has_custom_authorizer = has_authorizer;
-            let found =
-                requests.each_ref().map(|it| needs_broker_plugin(it, &KafkaPrincipal::user(user), &named, has_builder));
+            let found = requests
+                .each_ref()
+                .map(|request| needs_broker_plugin(request, &KafkaPrincipal::user(user), &named, has_builder));
             assert_eq!(found, expected, "{has_authorizer} {has_builder} {user}");
         }
     }
 
     #[test]
     fn hosts_matter_before_the_copy_and_for_users_whom_an_acl_names_with_one() {
-        let state = |it: ZkMigrationState| it.to_record().into();
+        let state = |state: ZkMigrationState| state.to_record().into();
         let id = |number| AclId(Uuid::from_u64_pair(1, number));
         let acl = |number, principal: &str, host: &str| {
             AccessControlEntryRecord {

@@ -293,6 +293,6 @@ async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_r
         ask::<Value>(dir.path(), &request, |_| {}).await.unwrap();
     }
     let entries = crate::audit::read(&[crate::audit::audit_log_path(dir.path())]).unwrap();
-    let entries: Vec<_> = entries.into_iter().map(|it| (it.operator, it.command, it.result)).collect();
+    let entries: Vec<_> = entries.into_iter().map(|entry| (entry.operator, entry.command, entry.result)).collect();
     assert_eq!(entries, [(control_protocol::operator(), "finalize".to_owned(), Some("done".to_owned()))]);
 }

@@ -369,7 +369,8 @@ mod tests {
         let families = complete().families();
         let names: BTreeSet<_> = families.iter().map(|family| family.name).collect();
         assert_eq!(names.len(), families.len(), "each name occurs once");
-        let without: Vec<_> = families.iter().filter(|family| family.values.is_empty()).map(|it| it.name).collect();
+        let without: Vec<_> =
+            families.iter().filter(|family| family.values.is_empty()).map(|family| family.name).collect();
         assert_eq!(without, [""; 0]);
         let values = values(&complete());
         for line in [
@@ -378,7 +379,7 @@ mod tests {
             r#"kafka_controller_kafkacontroller_zkwritedeltatimems{quantile="0.95"} 40.0"#,
             r#"zk2kraft_controller_lag_records{controller="3001"} 7.0"#,
         ] {
-            assert!(values.iter().any(|it| it == line), "{line}: {values:#?}");
+            assert!(values.iter().any(|value| value == line), "{line}: {values:#?}");
         }
     }
 

@@ -219,7 +219,9 @@ mod tests {
             let checked = refuse_start(&facts, image, &settings);
             let told = checked.err().map(|failure| (failure.exit(), format!("{failure:#}")));
             assert_eq!(told.is_some(), line.is_some(), "{file} {listener}: {told:?}");
-            if let (Some((exit, told)), Some(line)) = (told, line) {
+            if let Some((exit, told)) = told
+                && let Some(line) = line
+            {
                 assert!(exit == ExitStatus::Blocked && told.contains(line), "{line}: {told}");
             }
         }

@@ -323,7 +323,8 @@ mod tests {
         for (name, port, security_protocol) in [("CLIENT", 1, 2), ("EXTERNAL", 2, 0), ("INTERNAL", 3, 2)] {
             all.insert(name.to_owned(), ListenerEndpoint { host: "b1".to_owned(), port, security_protocol });
         }
-        let list_ports = |listener| Vec::from_iter(choose_endpoints(&all, listener).iter().map(|it| it.port));
+        let list_ports =
+            |listener| Vec::from_iter(choose_endpoints(&all, listener).iter().map(|endpoint| endpoint.port));
         assert_eq!(list_ports(Some("INTERNAL")), [3, 2]);
         assert_eq!(list_ports(None), [1, 2, 3]);
     }

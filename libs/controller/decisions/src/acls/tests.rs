@@ -58,7 +58,10 @@ fn an_entry_that_can_not_be_is_refused_alone() {
     let count = wanted.len();
     wanted.push((id(99), pattern(4, "kafka-cluster", 3)));
     let decided = create(&with(&[]), &wanted);
-    let errors = decided.answer.iter().filter(|it| it.as_ref().is_err_and(|it| it.error == KafkaError::InvalidRequest));
+    let errors = decided
+        .answer
+        .iter()
+        .filter(|result| result.as_ref().is_err_and(|refusal| refusal.error == KafkaError::InvalidRequest));
     assert_eq!((errors.count(), decided.records.len()), (count, 1));
 }
 

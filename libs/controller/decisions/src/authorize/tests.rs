@@ -120,9 +120,9 @@ proptest::proptest! {
         let kind = |is_prefix| if is_prefix { PatternType::Prefixed } else { PatternType::Literal };
         let rules = named.iter().map(|(name, it)| (PermissionType::Allow, ANY_USER, "*", Operation::Read, kind(*it), &**name));
         let image = with(&rules.collect::<Vec<_>>());
-        let matches = |it: &&ResourcePattern| match PatternType::from_code(it.pattern_type) {
-            Some(PatternType::Prefixed) => topic.starts_with(&*it.name),
-            _ => [&*topic, WILDCARD].contains(&&*it.name),
+        let matches = |pattern: &&ResourcePattern| match PatternType::from_code(pattern.pattern_type) {
+            Some(PatternType::Prefixed) => topic.starts_with(&*pattern.name),
+            _ => [&*topic, WILDCARD].contains(&&*pattern.name),
         };
         let mut found = matching_patterns(image.acls(), &AclAction::on_topic(Operation::Read, &topic));
         found.sort();

@@ -98,7 +98,7 @@ mod on_files {
         let epochs = &sole_replicas(&cluster)[&NodeId(1)];
         let ends = [(("t".into(), PartitionId(0)), 200)].into();
         let files = EndOffsetFiles::new(folder.path().to_owned());
-        files.update(NodeId(1), |it| it.record(&cluster, epochs, &ends)).await;
+        files.update(NodeId(1), |file| file.record(&cluster, epochs, &ends)).await;
         files.update(NodeId(2), |_| {}).await;
         files.update(NodeId(4), |_| {}).await;
         for id in [1, 4] {

@@ -149,7 +149,7 @@ mod tests {
         for (is_permitted, image) in updates {
             former.update(&is_permitted.then_some(NodeId(1)).into_iter().collect(), image, Instant::now());
         }
-        (former.list_due().flat_map(|(_, all)| all).map(|it| it.partition.0).collect(), former.periods.is_under_way())
+        (former.list_due().flat_map(|(_, all)| all).map(|key| key.partition.0).collect(), former.periods.is_under_way())
     }
 
     #[test]

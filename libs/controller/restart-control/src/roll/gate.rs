@@ -189,7 +189,7 @@ mod tests {
         for (what, [away, down, uncompared], brokers, at_once, expected) in rows {
             let refusal =
                 check_permit(&report(away, down, uncompared, brokers), &ids::<Vec<_>>(brokers), at_once, BY).err();
-            let refusal = refusal.map(|it| format!("{}: {:?}", it.what(), it.reasons()));
+            let refusal = refusal.map(|failure| format!("{}: {:?}", failure.what(), failure.reasons()));
             assert_eq!(refusal.is_some(), expected.is_some(), "{what}: {refusal:?}");
             assert!(
                 refusal.as_ref().zip(expected).is_none_or(|(text, part)| text.contains(part)),
@@ -240,7 +240,7 @@ mod tests {
             let mut roll = RollReport::default();
             roll.broker_mut(NodeId(3)).messages = found.clone();
             for (is_skipped, expected) in [false, true].into_iter().zip(expected) {
-                let objection = roll.check_messages_confirmed(|_| is_skipped).err().map(|it| it.to_string());
+                let objection = roll.check_messages_confirmed(|_| is_skipped).err().map(|failure| failure.to_string());
                 assert_eq!(objection.is_some(), expected.is_some(), "{found:?}: {objection:?}");
                 assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");
             }

@@ -260,11 +260,11 @@ mod tests {
                 .without_ended_permits(&image, renewals, began + Duration::from_secs(seconds))
                 .has_granted(&REQUEST)
         };
-        assert_eq!([0, 59, 60].map(|it| is_open(&mut renewals, it)), [true, true, false]);
+        assert_eq!([0, 59, 60].map(|second| is_open(&mut renewals, second)), [true, true, false]);
         renewals.renew("one@ops", began + MINUTE / 2);
-        assert_eq!([89, 90].map(|it| is_open(&mut renewals, it)), [true, false]);
+        assert_eq!([89, 90].map(|second| is_open(&mut renewals, second)), [true, false]);
         let mut of_next_leader = PermitRenewals::default();
-        assert_eq!([80, 139, 140].map(|it| is_open(&mut of_next_leader, it)), [true, true, false]);
+        assert_eq!([80, 139, 140].map(|second| is_open(&mut of_next_leader, second)), [true, true, false]);
     }
 
     #[test]
@@ -300,9 +300,9 @@ mod tests {
     fn after_a_turn_the_open_restart_ends_first_and_nothing_goes_forward() {
         let image = image([]);
         let back = PermitRequest { holder: "two@ops", brokers: &[NodeId(1)], direction: Back, ..REQUEST };
-        let list_allowed = |it: &RollLedger| {
-            let [forward, back] = [REQUEST, back].map(|request| it.clone().grant(&request, false, &image));
-            [forward, back, it.check_may_finalize(), it.check_no_permits()].map(|it| it.is_ok())
+        let list_allowed = |ledger: &RollLedger| {
+            let [forward, back] = [REQUEST, back].map(|request| ledger.clone().grant(&request, false, &image));
+            [forward, back, ledger.check_may_finalize(), ledger.check_no_permits()].map(|result| result.is_ok())
         };
         assert_eq!(list_allowed(&RollLedger::default()), [true, false, true, true]);
         let mut ledger = grant_first(&REQUEST, &image);

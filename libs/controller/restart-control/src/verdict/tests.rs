@@ -71,7 +71,10 @@ impl ClientHistory {
             }
             let is_in_kraft_mode = self.is_at_restarted_broker && at >= RESTART.end;
             let offsets = (0..).zip(self.writes).map(|(number, writes)| {
-                let last_stable = self.last_stable.filter(|_| number == 0).unwrap_or(writes)(at);
+                let last_stable = match self.last_stable {
+                    Some(last_stable) if number == 0 => last_stable(at),
+                    _ => writes(at),
+                };
                 (PartitionId(number), PartitionOffsets { high_watermark: writes(at), last_stable, is_in_kraft_mode })
             });
             let commits = (0..).zip([self.commits, self.other_commits]);
@@ -99,8 +102,9 @@ impl ClientHistory {
 /// The first second after the restart at which the verdict lets the roll go on, or names faults; and these.
 fn find_outcome(verdicts: &[ClientVerdict]) -> (usize, Vec<String>) {
     let mut after = verdicts.iter().skip(80).enumerate();
-    let (second, verdict) = after.find(|(_, it)| it.awaited.is_empty() || !it.faults.is_empty()).unwrap();
-    (second, verdict.faults.iter().map(|it| it.accept.to_string()).collect())
+    let (second, verdict) =
+        after.find(|(_, verdict)| verdict.awaited.is_empty() || !verdict.faults.is_empty()).unwrap();
+    (second, verdict.faults.iter().map(|fault| fault.accept.to_string()).collect())
 }
 
 /// Each list of a coverage that is not empty, with its names.
@@ -162,7 +166,7 @@ fn silence_is_named_and_is_not_a_fault() {
         let verdicts = history.judge(300, &AcceptedFindings::default());
         assert_eq!(find_outcome(&verdicts).0, second, "{what}");
         assert_eq!(describe_coverage(&verdicts[80 + second].coverage), coverage, "{what}");
-        assert!(verdicts.iter().all(|it| it.faults.is_empty()), "{what}");
+        assert!(verdicts.iter().all(|verdict| verdict.faults.is_empty()), "{what}");
     }
 }
 
@@ -246,7 +250,7 @@ fn a_transaction_that_hangs_long_after_the_restart_is_a_fault_too() {
 #[test]
 fn the_first_restart_waits_until_the_watch_knows_which_transactions_end() {
     let ready_at = |history: ClientHistory| {
-        history.judge(60, &AcceptedFindings::default()).iter().position(|it| it.awaited.is_empty())
+        history.judge(60, &AcceptedFindings::default()).iter().position(|verdict| verdict.awaited.is_empty())
     };
     assert_eq!(ready_at(HEALTHY), Some(5));
     let hanging = ClientHistory { last_stable: Some(|_| -1), commits: IDLE, ..HEALTHY };
@@ -275,8 +279,8 @@ fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
             }
             watch.judge(RollPosition { latest: None, has_remaining: true }, &restarts, &accepted, now)
         };
-        let first = (0..200).map(judge_at).find(|it| it.awaited.is_empty());
-        assert_eq!(first.map(|it| it.coverage.topics_on_zookeeper), Some(1), "a poll every {poll_every} s");
+        let first = (0..200).map(judge_at).find(|verdict| verdict.awaited.is_empty());
+        assert_eq!(first.map(|verdict| verdict.coverage.topics_on_zookeeper), Some(1), "a poll every {poll_every} s");
     }
 }
 
@@ -284,5 +288,8 @@ fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
 fn checkpoints_that_are_minutes_apart_raise_no_alarm_under_coordinators_of_2_8() {
     let last_stable: OffsetCurve = |at| if at < 150 { -1 } else { at / 150 * 150 - 1 };
     let history = ClientHistory { last_stable: Some(last_stable), status: TransactionStatus::Unknown, ..HEALTHY };
-    assert_eq!(history.judge(500, &AcceptedFindings::default()).iter().position(|it| !it.faults.is_empty()), None);
+    assert_eq!(
+        history.judge(500, &AcceptedFindings::default()).iter().position(|verdict| !verdict.faults.is_empty()),
+        None
+    );
 }

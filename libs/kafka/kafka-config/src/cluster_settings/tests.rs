@@ -143,7 +143,7 @@ fn each_mismatch_has_its_fix_and_the_fix_ends_it() {
     ];
     for (brokers, controllers, kind, fixes) in rows {
         let found = mismatches(&brokers, &settings(controllers));
-        let outcome: Vec<_> = found.iter().map(|it| (it.kind, it.fixes.clone())).collect();
+        let outcome: Vec<_> = found.iter().map(|mismatch| (mismatch.kind, mismatch.fixes.clone())).collect();
         assert_eq!(outcome, [(kind, fixes.clone())], "{brokers:?} and {controllers:?}");
         assert!(!format!("{found:?} {:?}", settings(controllers)).contains("hunter"));
         let fixed = fixes.iter().fold(controllers.to_owned(), |file, fix| match fix {
@@ -152,7 +152,7 @@ fn each_mismatch_has_its_fix_and_the_fix_ends_it() {
             ConfigFix::Remove(_) => String::new(),
         });
         let left = mismatches(&brokers, &settings(&fixed));
-        assert!(left.iter().all(|it| it.kind == Unverified), "{brokers:?} and {fixed:?}: {left:?}");
+        assert!(left.iter().all(|mismatch| mismatch.kind == Unverified), "{brokers:?} and {fixed:?}: {left:?}");
     }
 }
 

@@ -27,7 +27,10 @@ fn a_controller_listens_where_the_others_look_for_it_unless_the_file_says_otherw
             (for_brokers, for_peers),
             "{lines:?}"
         );
-        assert_eq!(config.quorum.voters.is_some_and(|it| it.0.contains_key(&config.node_id)), for_brokers.is_some());
+        assert_eq!(
+            config.quorum.voters.is_some_and(|voters| voters.0.contains_key(&config.node_id)),
+            for_brokers.is_some()
+        );
     }
 }
 

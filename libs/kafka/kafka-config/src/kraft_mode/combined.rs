@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     fn brokers(files: &[&str]) -> Vec<(NodeId, BrokerConfig)> {
-        (1..).map(NodeId).zip(files.iter().map(|it| BrokerConfig::parse(it).unwrap())).collect()
+        (1..).map(NodeId).zip(files.iter().map(|file| BrokerConfig::parse(file).unwrap())).collect()
     }
 
     #[test]
@@ -115,7 +115,7 @@ mod tests {
             (&[two, "listeners=PLAINTEXT://0.0.0.0:1"], Err(NodeId(2))),
         ] {
             assert_eq!(
-                propose_voters(&brokers(files)).map(|it| it.to_string()),
+                propose_voters(&brokers(files)).map(|voters| voters.to_string()),
                 expected.map(str::to_owned),
                 "{files:?}"
             );

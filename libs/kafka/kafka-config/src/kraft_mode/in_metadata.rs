@@ -210,7 +210,8 @@ mod tests {
         ];
         for (kind, name, value, expected, changes) in rows {
             let (made, change) = translate(config(kind, name, value), |_| false);
-            let made: Vec<_> = made.iter().map(|it| (it.name.as_str(), it.value.as_deref().unwrap())).collect();
+            let made: Vec<_> =
+                made.iter().map(|config| (config.name.as_str(), config.value.as_deref().unwrap())).collect();
             assert_eq!(made, expected, "{name}={value}");
             assert_eq!(change.is_some(), changes, "{name}={value}");
         }
@@ -222,7 +223,7 @@ mod tests {
         let [before, after] = ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
         for (set, expected) in [(&[before][..], &[after][..]), (&[after], &[before]), (&[before, after], &[])] {
             let (made, change) = translate(old.clone(), |name| set.contains(&name));
-            assert_eq!(made.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), expected, "{set:?}");
+            assert_eq!(made.iter().map(|config| config.name.as_str()).collect::<Vec<_>>(), expected, "{set:?}");
             assert_eq!(change.unwrap().is_left_out, expected.is_empty());
         }
     }

@@ -122,7 +122,8 @@ mod tests {
         let logging = "log4j.appender.a=org.apache.log4j.FileAppender\nlog4j.appender.a.File=server.log\n\
             log4j.appender.a.layout=a.Json\nlog4j.appender.b=org.apache.log4j.net.SMTPAppender\nlog4j.logger.kafka=a.b";
         let logging = Properties::parse(logging).unwrap();
-        let found: Vec<_> = list_login_modules(&logins).chain(list_appenders(&logging)).map(|it| it.name).collect();
+        let found: Vec<_> =
+            list_login_modules(&logins).chain(list_appenders(&logging)).map(|plugin| plugin.name).collect();
         assert_eq!(found, ["a.Login", "a.Json", "org.apache.log4j.net.SMTPAppender"]);
     }
 
@@ -139,7 +140,7 @@ mod tests {
             ("metric.reporters=${env:R.x},-Da.b\nbroker.rack=a.b", ""),
         ] {
             let found = list_plugins(&Properties::parse(file).unwrap());
-            let found: Vec<_> = found.iter().map(|it| format!("{}{}", it.name, it.class_path)).collect();
+            let found: Vec<_> = found.iter().map(|plugin| format!("{}{}", plugin.name, plugin.class_path)).collect();
             assert_eq!(found.join(" "), expected, "{file}");
         }
     }

@@ -142,7 +142,7 @@ mod tests {
     fn only_what_clients_lose_counts() {
         let answer = |certificate: &str, mechanisms: &[&str], refusal: &str| ListenerAnswer {
             certificate: (!certificate.is_empty()).then(|| certificate.into()),
-            mechanisms: mechanisms.iter().map(|it| (*it).to_owned()).collect(),
+            mechanisms: mechanisms.iter().map(|mechanism| (*mechanism).to_owned()).collect(),
             refusal: (!refusal.is_empty()).then(|| refusal.to_owned()),
         };
         let good = answer("a", &["PLAIN", "SCRAM-SHA-256"], "");

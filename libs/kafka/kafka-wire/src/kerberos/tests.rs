@@ -143,29 +143,46 @@ fn only_a_valid_ticket_for_this_service_in_the_hands_of_its_owner_is_accepted() 
     let (service, _folder) = service();
     let rows: [(Change, &str); 18] = [
         (|_| {}, "User:alice"),
-        (|it| it.authenticator.ctime = time(4), "User:alice"),
-        (|it| it.service_key = 9, "opens the ticket"),
-        (|it| (it.service, it.service_key) = ("HTTP/one.a.com", OTHER), "the ticket is for \"HTTP/one.a.com@A.COM\""),
-        // The name of the service is not encrypted, so a client can replace it.
-        (|it| it.service_key = OTHER, "opens the ticket"),
-        (|it| it.session_key = 9, "session key"),
-        (|it| it.authenticator.cname = name("admin"), "another principal"),
-        // A user of a trusted realm claims to be her namesake in ours.
-        (|it| it.ticket.crealm = text("B.COM"), "another principal"),
+        (|login| login.authenticator.ctime = time(4), "User:alice"),
+        (|login| login.service_key = 9, "opens the ticket"),
         (
-            |it| (it.ticket.crealm, it.authenticator.crealm) = (text("B.COM"), text("B.COM")),
+            |login| {
+                login.service = "HTTP/one.a.com";
+                login.service_key = OTHER;
+            },
+            "the ticket is for \"HTTP/one.a.com@A.COM\"",
+        ),
+        // The name of the service is not encrypted, so a client can replace it.
+        (|login| login.service_key = OTHER, "opens the ticket"),
+        (|login| login.session_key = 9, "session key"),
+        (|login| login.authenticator.cname = name("admin"), "another principal"),
+        // A user of a trusted realm claims to be her namesake in ours.
+        (|login| login.ticket.crealm = text("B.COM"), "another principal"),
+        (
+            |login| {
+                login.ticket.crealm = text("B.COM");
+                login.authenticator.crealm = text("B.COM");
+            },
             "gives \"alice@B.COM\" a name",
         ),
-        (|it| (it.ticket.cname, it.authenticator.cname) = (name("a@b"), name("a@b")), "a name"),
-        (|it| it.authenticator.cksum = None, "another protocol"),
-        (|it| it.authenticator.ctime = time(-6), "clock"),
-        (|it| it.authenticator.ctime = time(20), "clock"),
-        (|it| it.ticket.end_time = time(-6), "expired"),
-        (|it| it.ticket.start_time = Some(time(20)), "not valid yet"),
-        (|it| it.ticket.flags = TicketFlags(KerberosFlags::from_slice(&[1, 0, 0, 0])), "not valid yet"),
-        (|it| it.ticket.key.r#type = 23, "only AES"),
         (
-            |it| it.authenticator.subkey = Some(rasn_kerberos::EncryptionKey { r#type: 18, value: vec![1].into() }),
+            |login| {
+                login.ticket.cname = name("a@b");
+                login.authenticator.cname = name("a@b");
+            },
+            "a name",
+        ),
+        (|login| login.authenticator.cksum = None, "another protocol"),
+        (|login| login.authenticator.ctime = time(-6), "clock"),
+        (|login| login.authenticator.ctime = time(20), "clock"),
+        (|login| login.ticket.end_time = time(-6), "expired"),
+        (|login| login.ticket.start_time = Some(time(20)), "not valid yet"),
+        (|login| login.ticket.flags = TicketFlags(KerberosFlags::from_slice(&[1, 0, 0, 0])), "not valid yet"),
+        (|login| login.ticket.key.r#type = 23, "only AES"),
+        (
+            |login| {
+                login.authenticator.subkey = Some(rasn_kerberos::EncryptionKey { r#type: 18, value: vec![1].into() })
+            },
             "can't be signed",
         ),
     ];

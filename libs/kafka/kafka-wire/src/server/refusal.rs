@@ -104,7 +104,7 @@ mod tests {
         ];
         for (frame, kind) in rows {
             let refusal = ListenerRefusal::of_unserved(frame, [10, 0, 0, 7].into(), None);
-            assert_eq!(refusal.map(|it| it.kind).as_deref(), kind, "{frame:?}");
+            assert_eq!(refusal.map(|refusal| refusal.kind).as_deref(), kind, "{frame:?}");
         }
     }
 }

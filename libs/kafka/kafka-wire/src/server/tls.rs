@@ -239,7 +239,7 @@ mod tests {
             ("TLSv1.1", "", 0),
         ] {
             let policy = TlsPolicy { protocols: names(protocols), cipher_suites: names(cipher_suites) };
-            let count = pem_files::provider().cipher_suites.iter().filter(|it| is_allowed(it, &policy)).count();
+            let count = pem_files::provider().cipher_suites.iter().filter(|suite| is_allowed(suite, &policy)).count();
             assert_eq!(count, expected, "{policy:?}");
         }
     }

@@ -100,10 +100,10 @@ mod tests {
         for (more, secret) in
             [(String::new(), "b+c"), (format!("{URL_ENCODE}=true"), "b%2Bc"), (format!("{CLIENT_SECRET}=d"), "d")]
         {
-            let Ok(TokenSource::Provider(it)) = read(account, &format!("{URL}=https://p/t\n{more}")) else {
+            let Ok(TokenSource::Provider(provider)) = read(account, &format!("{URL}=https://p/t\n{more}")) else {
                 panic!("{more}")
             };
-            assert_eq!((&it.client_id[..], it.client_secret.expose()), ("a", secret));
+            assert_eq!((&provider.client_id[..], provider.client_secret.expose()), ("a", secret));
         }
     }
 

@@ -203,7 +203,7 @@ async fn where_certificates_count_only_a_controllers_business_is_answered() {
         if request == API_VERSIONS
             && let Ok(answer) = answer
         {
-            let keys: Vec<_> = answer[10..].chunks(6).map(|it| i16::from_be_bytes([it[0], it[1]])).collect();
+            let keys: Vec<_> = answer[10..].chunks(6).map(|entry| i16::from_be_bytes([entry[0], entry[1]])).collect();
             assert!(keys.contains(&3) && keys.contains(&67), "{keys:?}");
         }
     }

@@ -187,8 +187,9 @@ fn the_old_formats_are_really_there() {
 fn a_leader_that_was_not_in_sync_is_imported_as_one_that_recovers() {
     for capture in Capture::all() {
         let image = capture.image();
-        let recovering = image.topics().all_partitions().filter(|(_, it)| it.leader_recovery_state.code() == 1);
-        let recovering: Vec<_> = recovering.map(|(_, it)| (it.leader, it.isr.to_vec())).collect();
+        let recovering =
+            image.topics().all_partitions().filter(|(_, partition)| partition.leader_recovery_state.code() == 1);
+        let recovering: Vec<_> = recovering.map(|(_, partition)| (partition.leader, partition.isr.to_vec())).collect();
         let expected =
             if capture.name == "3.9.2 unclean" { vec![(Some(NodeId(2)), vec![NodeId(2)]); 2] } else { vec![] };
         assert_eq!(recovering, expected, "{}", capture.name);
@@ -279,7 +280,8 @@ fn a_capture_and_the_projection_of_its_import_differ_in_nothing_but_what_awaits_
         assert_eq!(warning, None, "{}", capture.name);
         assert_eq!(comparison.unknown, Vec::<String>::new(), "{}", capture.name);
         let compared = comparison.total().compared;
-        let different: BTreeSet<String> = comparison.differences.into_iter().map(|it| it.entity).collect();
+        let different: BTreeSet<String> =
+            comparison.differences.into_iter().map(|difference| difference.entity).collect();
         let expected: BTreeSet<String> = ImageProjector::new(&image, &capture.context)
             .znodes()
             .map(|node| node.path.to_string())
@@ -387,10 +389,10 @@ fn what_the_tools_were_told_is_in_the_image() {
 
         let config = |kind: i8, resource: &str, key: &str| {
             records.iter().find_map(|record| match &record.record {
-                MetadataRecord::Config(it)
-                    if (it.resource_type, &*it.resource_name, &*it.name) == (kind, resource, key) =>
+                MetadataRecord::Config(config)
+                    if (config.resource_type, &*config.resource_name, &*config.name) == (kind, resource, key) =>
                 {
-                    it.value.clone()
+                    config.value.clone()
                 }
                 _ => None,
             })
@@ -476,7 +478,9 @@ fn what_the_tools_were_told_is_in_the_image() {
         let tokens: BTreeSet<(&str, &str, Vec<&str>)> = image
             .tokens()
             .iter()
-            .map(|(_, token)| (&*token.owner, &*token.requester, token.renewers.iter().map(|it| &**it).collect()))
+            .map(|(_, token)| {
+                (&*token.owner, &*token.requester, token.renewers.iter().map(|renewer| &**renewer).collect())
+            })
             .collect();
         let second = if old { "User:admin" } else { "User:bob" };
         let expected = [("User:alice", "User:alice", vec!["User:bob", "User:a b/c@d"]), (second, "User:admin", vec![])];

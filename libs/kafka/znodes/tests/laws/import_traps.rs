@@ -394,7 +394,7 @@ fn what_is_copied_and_makes_trouble_in_kraft_mode_is_reported() {
             znodes.push((&state, STATE));
         }
         let (records, imported) = import(&znodes).unwrap();
-        let found: Vec<_> = imported.warnings.iter().map(|it| (it.concern, it.to_string())).collect();
+        let found: Vec<_> = imported.warnings.iter().map(|warning| (warning.concern, warning.to_string())).collect();
         match expected {
             None => assert_eq!(found, [], "{path}"),
             Some((concern, part)) => {

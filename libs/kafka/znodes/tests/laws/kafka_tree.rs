@@ -356,7 +356,9 @@ impl KafkaTree<'_> {
             self.put("/admin/delete_topics/ghost", None, 0);
         }
         let names: BTreeSet<String> = image.topics().iter().map(|(_, name)| name.to_string()).collect();
-        if let Some(name) = names.first().filter(|_| self.choices.yes()) {
+        if let Some(name) = names.first()
+            && self.choices.yes()
+        {
             self.put(&format!("/brokers/topics/{name}/partitions/99/state"), Some("{}".to_owned()), 4);
         }
     }

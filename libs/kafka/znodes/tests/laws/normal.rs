@@ -88,7 +88,9 @@ fn normal_quota(entity: &QuotaEntity, key: &str, value: f64) -> Option<f64> {
         return None;
     }
     // A value within 1e-6 of an integer becomes that integer.
-    let integer = |max: f64| Some(value.round() + 0.0).filter(|int| (int - value).abs() <= 1e-6 && int.abs() <= max);
+    let rounded = value.round() + 0.0;
+    let is_close = (rounded - value).abs() <= 1e-6;
+    let integer = |max: f64| if is_close && rounded.abs() <= max { Some(rounded) } else { None };
     match (kinds.as_slice(), key) {
         (["ip"], "connection_creation_rate") => integer(f64::from(i32::MAX)),
         (["user"] | ["client-id"] | ["client-id", "user"], "producer_byte_rate" | "consumer_byte_rate") => {

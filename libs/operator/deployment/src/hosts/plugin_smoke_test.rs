@@ -126,7 +126,7 @@ mod tests {
             (&format!("{mtls}principal.builder.class=a.B"), Some(false)),
         ] {
             let file = Properties::parse(&format!("controller.listener.names=C\n{lines}")).unwrap();
-            assert_eq!(PluginSmokeTest::of(&file).map(|it| it.command().is_ok()), expected, "{lines}");
+            assert_eq!(PluginSmokeTest::of(&file).map(|test| test.command().is_ok()), expected, "{lines}");
         }
     }
 }

@@ -157,9 +157,9 @@ mod on_files {
             let (reaches_start, refusals) = read(&log).await.unwrap();
             assert!(reaches_start, "{release}");
             for expected in [denial, "3 login 127.0.0.1", "1 Metadata.v99 127.0.0.1", "1 ListOffsets.v0 127.0.0.1"] {
-                assert!(refusals.iter().any(|it| it == expected), "{release}: {expected}: {refusals:?}");
+                assert!(refusals.iter().any(|refusal| refusal == expected), "{release}: {expected}: {refusals:?}");
             }
-            assert_eq!(refusals.iter().any(|it| it == "1 Produce.v2 127.0.0.1"), release == "4.4.0");
+            assert_eq!(refusals.iter().any(|refusal| refusal == "1 Produce.v2 127.0.0.1"), release == "4.4.0");
         }
     }
 

@@ -88,8 +88,8 @@ mod tests {
         assert!(ours.contains(&sandbox) && kafkas.contains(&sandbox));
 
         let all = [ours, kafkas, render_hand_over_units(NodeId(3000), "/a", "/b").concat()].concat();
-        for (key, value) in all.lines().filter(|it| !it.starts_with('#')).filter_map(|it| it.split_once('=')) {
-            assert!(KEYS_OF_SYSTEMD_219.split_whitespace().any(|it| it == key), "{key}");
+        for (key, value) in all.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('=')) {
+            assert!(KEYS_OF_SYSTEMD_219.split_whitespace().any(|known| known == key), "{key}");
             assert!(value != "strict" && !value.contains('@'), "{key}={value}");
         }
     }

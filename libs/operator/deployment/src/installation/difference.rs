@@ -59,7 +59,7 @@ mod tests {
             let old =
                 format!("broker.id={id}\nzookeeper.ssl.keystore.password=hush\nlisteners=A://b{id}:1\nlog.dirs=/a");
             let new = format!("node.id={id}\nssl.key.password=hush\nlisteners=B://b{id}:1\nlog.dirs=/a");
-            [old, new].map(|it| Properties::parse(&it).unwrap())
+            [old, new].map(|text| Properties::parse(&text).unwrap())
         });
         let pair =
             |id, host, at: usize| BrokerSettingsPair { id: NodeId(id), host, old: &files[at][0], new: &files[at][1] };

@@ -189,7 +189,7 @@ mod tests {
             ("mirror:5000/apache/kafka@sha256:ab", ["mirror:5000", "apache/kafka", "", "sha256:ab"]),
         ] {
             let split = split_image(image);
-            assert_eq!(["registry", "repository", "tag", "digest"].map(|it| &split[it]), parts);
+            assert_eq!(["registry", "repository", "tag", "digest"].map(|key| &split[key]), parts);
         }
     }
 }

@@ -102,8 +102,9 @@ mod tests {
     fn judge(places: &[(&str, &str)], may_read_nodes: bool, selectors: &[Value]) -> String {
         let pods = Vec::from_iter(places.iter().map(|(node, _)| json!({"spec": {"nodeName": node}})));
         let nodes = Vec::from_iter(places.iter().map(|(_, zone)| json!({"metadata": {"labels": {ZONE_KEY: zone}}})));
-        let policies =
-            Vec::from_iter(selectors.iter().map(|it| json!({"spec": {"policyTypes": ["Ingress"], "podSelector": it}})));
+        let policies = Vec::from_iter(
+            selectors.iter().map(|selector| json!({"spec": {"policyTypes": ["Ingress"], "podSelector": selector}})),
+        );
         let surroundings = ControllerSurroundings {
             template: &json!({"metadata": {"labels": {"app": "controller"}}}),
             pods: &pods,

@@ -443,7 +443,7 @@ pub(super) mod tests {
         let container = &kraft["spec"]["containers"][1];
         assert_eq!(kraft["spec"]["containers"][0], own["spec"]["containers"][0]);
         assert!(container["args"].is_null() && container["securityContext"]["runAsGroup"] == 5);
-        assert_eq!([&own, &kraft].map(|it| section.classify(it)), [PodLaunch::Own, PodLaunch::Kraft]);
+        assert_eq!([&own, &kraft].map(|manifest| section.classify(manifest)), [PodLaunch::Own, PodLaunch::Kraft]);
         for (key, old) in [("image", json!("old")), ("command", json!(["theirs"]))] {
             let mut mixed = kraft.clone();
             mixed["spec"]["containers"][1][key] = old;

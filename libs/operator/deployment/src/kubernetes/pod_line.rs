@@ -63,12 +63,13 @@ mod tests {
     /// Does what Kubernetes does, and checks that no other pod would change, whether it is evicted or not.
     fn make_move(line: &mut PodLine, goal: PodLaunch, is_ready: bool) -> Option<usize> {
         let LineMove { ordinal, template, partition } = line.plan_move(goal)?;
-        let after_eviction =
-            Vec::from_iter((0..line.pods.len()).map(|it| if it >= partition { template } else { line.current }));
+        let after_eviction = Vec::from_iter(
+            (0..line.pods.len()).map(|ordinal| if ordinal >= partition { template } else { line.current }),
+        );
         line.template = template;
         line.pods[ordinal] = goal;
         assert_eq!(after_eviction, line.pods);
-        if is_ready && line.pods.iter().all(|it| *it == template) {
+        if is_ready && line.pods.iter().all(|pod| *pod == template) {
             line.current = template;
         }
         Some(ordinal)
@@ -84,11 +85,11 @@ mod tests {
                 // Only a rollback that is called off after its first pod leaves no order in which an eviction changes nothing.
                 if goal == Kraft
                     && (line.template, line.current) == (Own, Kraft)
-                    && line.pods.iter().filter(|it| **it == Own).count() > 1
+                    && line.pods.iter().filter(|pod| **pod == Own).count() > 1
                 {
                     break;
                 }
-                let is_due = line.pods.iter().any(|it| *it != goal);
+                let is_due = line.pods.iter().any(|pod| *pod != goal);
                 assert_eq!(make_move(&mut line, goal, is_ready).is_some(), is_due, "{history:b}");
             }
         }

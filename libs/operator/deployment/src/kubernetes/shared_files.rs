@@ -426,7 +426,7 @@ mod tests {
         ];
         for (settings, variables, chart_file, line, scales) in rows {
             let [first, second, added] =
-                [0, 1, 2].map(|it| pod(it, settings, variables, chart_file.map(|text| ("made", text))));
+                [0, 1, 2].map(|ordinal| pod(ordinal, settings, variables, chart_file.map(|text| ("made", text))));
             let pods = [first, second];
             let files = SharedFiles::derive(&pods);
             assert_eq!(files.render_settings().lines().last(), Some(line));

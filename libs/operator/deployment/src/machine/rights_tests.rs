@@ -58,7 +58,7 @@ async fn root_follows_only_its_own_links() {
         ("users/folder-link/file", false),
     ] {
         let output = run(&folder, shell_command!("emit_file file \"$at\"/{}", path)).await;
-        assert_eq!(output.is_some_and(|it| it.has("file")), is_read, "{path}");
+        assert_eq!(output.is_some_and(|output| output.has("file")), is_read, "{path}");
     }
 }
 

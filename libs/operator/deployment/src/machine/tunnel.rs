@@ -251,7 +251,7 @@ mod tests {
         client.read_to_end(&mut answer).await.unwrap();
         assert_eq!(answer, b"\n\0");
         assert_eq!(
-            tunnel.connect("127.0.0.1", 1).await.err().map(|it| it.kind()),
+            tunnel.connect("127.0.0.1", 1).await.err().map(|error| error.kind()),
             Some(io::ErrorKind::ConnectionRefused)
         );
     }

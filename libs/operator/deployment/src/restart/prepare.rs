@@ -273,7 +273,7 @@ mod tests {
             let metadata_level = Some(version.parse::<MetadataVersion>().unwrap().level());
             let baseline = RestartBaseline { metadata_level, ..make_baseline("") };
             let failure = find_refusal(&format!("log.dirs={dirs}"), &baseline, "CLIENTS_UNKNOWN:1");
-            let names_them = failure.map(|it| format!("{it:#}").contains("several log.dirs"));
+            let names_them = failure.map(|failure| format!("{failure:#}").contains("several log.dirs"));
             assert_eq!(names_them, is_refused.then_some(true), "{dirs}, {version}");
         }
     }
@@ -287,7 +287,8 @@ mod tests {
             ("zk2kraft.target.release=3.9", "", false),
         ] {
             let failure = find_refusal("log.dirs=/a", &make_baseline(lines), accepted);
-            let advises = failure.map(|it| it.remedies().iter().any(|step| step.action.as_ref() == Some(&way_on)));
+            let advises =
+                failure.map(|failure| failure.remedies().iter().any(|step| step.action.as_ref() == Some(&way_on)));
             assert_eq!(advises, is_refused.then_some(true), "{lines}, {accepted}");
         }
     }

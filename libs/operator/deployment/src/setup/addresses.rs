@@ -140,8 +140,8 @@ mod tests {
                      CLIENTS = { listen = \"10.0.0.1:2\", advertise = [\"lb:3\", \"lb:4\", \"lb:5\"] }";
         let file = parse(lines).unwrap();
         let id = NodeId(3001);
-        let found =
-            [QUORUM, "INTERNAL", "CLIENTS"].map(|it| [file.bound_address(it, id), file.advertised_address(it, id)]);
+        let found = [QUORUM, "INTERNAL", "CLIENTS"]
+            .map(|name| [file.bound_address(name, id), file.advertised_address(name, id)]);
         assert_eq!(found, [["b:1", "b:9090"], ["0.0.0.0:9092", "b:9092"], ["10.0.0.1:2", "lb:4"]]);
         assert!(file.advertised_hosts(id).iter().eq(["b", "lb"]));
     }

@@ -559,8 +559,12 @@ mod tests {
         let script = ShellScript::new(PROCESS_FUNCTIONS)
             .then(shell_command!("ps() {{ decode {}; }}; list_servers | emit all", encode(processes)));
         let servers = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap().text("all");
-        let found =
-            Vec::from_iter(servers.lines().filter_map(BrokerProcess::parse).map(|it| (it.pid, it.user_id, it.config)));
+        let found = Vec::from_iter(
+            servers
+                .lines()
+                .filter_map(BrokerProcess::parse)
+                .map(|process| (process.pid, process.user_id, process.config)),
+        );
         assert_eq!(found, [(pid, nix::unistd::getuid().as_raw(), "config/server.properties")]);
     }
 

@@ -145,7 +145,7 @@ mod tests {
         let [between, clients] = relays;
         assert_eq!(
             [peer_listener, metrics_listener, between, listener, clients],
-            [0, 1, 2, 3, 4].map(|it| Some(format!("b:909{it}")))
+            [0, 1, 2, 3, 4].map(|digit| Some(format!("b:909{digit}")))
         );
         assert_eq!(data_dir.to_str(), Some("/var/lib/kafka-controller/3001"));
         assert_matches!(quorum.peer_protocol, PeerProtocol::Tls { .. });

@@ -433,7 +433,8 @@ mod tests {
     #[test]
     fn a_certificate_that_the_quorum_would_refuse_is_named_and_made_anew_once_it_is_deleted() {
         let temporary = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let [folder, other] = temporary.each_ref().map(|it| MigrationFolder { path: it.path().to_owned() });
+        let [folder, other] =
+            temporary.each_ref().map(|directory| MigrationFolder { path: directory.path().to_owned() });
         let file = example();
         let read = |folder: &MigrationFolder, name| {
             assert_eq!(folder.complete_secrets(&file).unwrap(), BTreeMap::new());

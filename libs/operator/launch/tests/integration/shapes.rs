@@ -149,7 +149,10 @@ fn without_a_service_the_result_does_not_depend_on_the_supervisor() {
     let own = "KAFKA_OPTS=-javaagent:/a.jar|CLASSPATH=/opt/kafka/bin/../libs/kafka_2.13-3.9.2.jar";
     let plan = derive(&process("-javaagent:/a.jar", own), None);
     for supplied in ["", own] {
-        assert_eq!(["KAFKA_OPTS", "CLASSPATH"].map(|it| evaluate(&plan, supplied, it)), ["-javaagent:/a.jar", ""]);
+        assert_eq!(
+            ["KAFKA_OPTS", "CLASSPATH"].map(|variable| evaluate(&plan, supplied, variable)),
+            ["-javaagent:/a.jar", ""]
+        );
     }
 }
 
@@ -168,8 +171,9 @@ fn only_an_unedited_logging_file_gives_way_to_that_of_the_new_release() {
 fn added_jars_stay_on_the_class_path_unless_the_new_release_has_them() {
     let mut old = process("-javaagent:/opt/kafka/libs/exporter.jar", "");
     old.class_path.extend(["zookeeper-3.8.4.jar", "kafka-oauth-0.15.jar", "rebuilt-1.0.jar", "exporter.jar"].map(jar));
-    old.class_path
-        .extend(["/p/a.jar", "/p/b.jar"].map(|it| ClassPathEntry { written: "/p/*".to_owned(), path: it.to_owned() }));
+    old.class_path.extend(
+        ["/p/a.jar", "/p/b.jar"].map(|jar| ClassPathEntry { written: "/p/*".to_owned(), path: jar.to_owned() }),
+    );
     assert_eq!(derive(&old, None).class_path, "/opt/old/libs/kafka-oauth-0.15.jar:/p/*");
     old.class_path.push(ClassPathEntry { written: "/p/*".to_owned(), path: "/p/rebuilt-1.jar".to_owned() });
     assert!(derive(&old, None).class_path.ends_with(":/p/a.jar:/p/b.jar"));
@@ -216,7 +220,7 @@ fn every_command_of_a_service_is_harmless_or_taken_out_or_a_finding() {
     for (lines, drop_in, concerns) in rows {
         let plan = derive(&process("", ""), Some(&service(&format!("{START}\n{lines}"), "")));
         assert_eq!(plan.describe_starter()[2..].join(" "), *drop_in, "{lines}");
-        assert_eq!(Vec::from_iter(plan.findings.iter().map(|it| it.concern)), *concerns, "{lines}");
+        assert_eq!(Vec::from_iter(plan.findings.iter().map(|finding| finding.concern)), *concerns, "{lines}");
         assert_eq!(plan.repeats_command(), lines.contains("secret"), "{lines}");
     }
 }
@@ -250,7 +254,7 @@ fn a_secret_is_only_in_the_file_of_variables() {
 fn only_what_an_operator_would_miss_is_a_loss() {
     let running = |options, ports: &[u16], files: &[&str]| JavaProcess {
         ports: ports.iter().copied().collect(),
-        written_files: files.iter().map(|it| (*it).to_owned()).collect(),
+        written_files: files.iter().map(|file| (*file).to_owned()).collect(),
         ..process(options, "")
     };
     let old = running(
@@ -291,8 +295,8 @@ fn a_controller_gets_the_brokers_exporter_and_a_heap_that_fits() {
         let found =
             MetricsExporter::find(&JavaProcess::of_command_line(&format!("java\0-javaagent:/a.jar={arguments}")));
         assert_eq!(
-            found.map(|it| it.render_option("/c", "c1", 9091)),
-            bound.map(|it| format!("-javaagent:/c/exporter.jar={it}9091:/c/exporter.yml"))
+            found.map(|exporter| exporter.render_option("/c", "c1", 9091)),
+            bound.map(|host| format!("-javaagent:/c/exporter.jar={host}9091:/c/exporter.yml"))
         );
     }
     for (partitions, available_mib, heap) in

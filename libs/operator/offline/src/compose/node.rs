@@ -102,7 +102,7 @@ mod tests {
         let node = "controller.listener.names=C\nlistener.security.protocol.map=C:SSL\nssl.truststore.password=t\n\
             ssl.keystore.password=general\nlistener.name.c.ssl.keystore.password=own\nlistener.name.b.ssl.key.password=other";
         let admin = derive_admin_settings(&Properties::parse(node).unwrap()).unwrap();
-        let passwords = ["truststore", "keystore", "key"].map(|it| admin.get(&format!("ssl.{it}.password")));
+        let passwords = ["truststore", "keystore", "key"].map(|kind| admin.get(&format!("ssl.{kind}.password")));
         assert_eq!(passwords, [Some("t"), Some("own"), None]);
     }
 

@@ -232,7 +232,7 @@ mod tests {
                 assert!(image.to_records().is_ok(), "{version}");
             }
         }
-        let offered: Vec<_> = MetadataVersion::all().filter(|it| supported_version(*it).is_ok()).collect();
+        let offered: Vec<_> = MetadataVersion::all().filter(|version| supported_version(*version).is_ok()).collect();
         assert_eq!(offered.first(), Some(&MetadataVersion::V3_3_IV3));
         assert_eq!(offered.last(), Some(&MetadataVersion::V3_9_IV0));
     }

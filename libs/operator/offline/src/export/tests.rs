@@ -78,9 +78,10 @@ fn steps(plan: &ExportPlan) -> Vec<VolumeStep<'_>> {
 
 /// Whether the old release could start on the directories, and whether the new one could.
 fn find_usable(request: &ExportRequest) -> (bool, bool) {
-    let dirs: Vec<_> = NamedBrokers::read(request).unwrap().logs.into_iter().flat_map(|it| it.dirs).collect();
+    let dirs: Vec<_> = NamedBrokers::read(request).unwrap().logs.into_iter().flat_map(|log| log.dirs).collect();
     let is_old = |dir: &BrokerDir| dir.properties.as_ref().unwrap().0 == MetaPropertiesVersion::V0;
-    let is_complete = |dir: &BrokerDir| dir.has_metadata_log && dir.replicas.iter().all(|it| it.topic_id.is_some());
+    let is_complete =
+        |dir: &BrokerDir| dir.has_metadata_log && dir.replicas.iter().all(|replica| replica.topic_id.is_some());
     (dirs.iter().all(is_old), dirs.iter().all(is_complete))
 }
 

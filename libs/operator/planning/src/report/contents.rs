@@ -130,7 +130,7 @@ mod on_files {
             (MigrationProgress::RolledBack, Some(TimelineEventKind::RolledBack))
         );
         // What was made after the finalization shows, and what was not touched does not.
-        let family = |name| told.families.iter().find(|it| it.family == name).unwrap();
+        let family = |name| told.families.iter().find(|entry| entry.family == name).unwrap();
         assert!(!family("topics").same() && family("delegation tokens").same(), "{:#?}", told.families);
     }
 }

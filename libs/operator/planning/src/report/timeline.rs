@@ -311,7 +311,8 @@ mod tests {
             TimelineEventKind::Finalized,
         ];
         let events: Vec<_> = (0..).zip(all).map(|(at, what)| TimelineEvent { at_ms: at, offset: at, what }).collect();
-        let told: Vec<_> = merge_into_spans(&events).into_iter().map(|it| (it.from_ms, it.to_ms, it.what)).collect();
+        let told: Vec<_> =
+            merge_into_spans(&events).into_iter().map(|span| (span.from_ms, span.to_ms, span.what)).collect();
         let expected = [
             (0, 1, "broker 1, broker 2 registered in ZooKeeper mode"),
             (2, 2, "9 records were copied from ZooKeeper, and dual-write began"),

@@ -156,11 +156,11 @@ mod tests {
             location: "F".to_owned(),
             file: ConfigFile::new(now),
             zookeeper_file: Some(ConfigFile::new(OLD)),
-            unused_file: old.map(|it| UnusedFile { location: "O".to_owned(), file: ConfigFile::new(it) }),
+            unused_file: old.map(|text| UnusedFile { location: "O".to_owned(), file: ConfigFile::new(text) }),
             kraft_file: Some(ConfigFile::new(WRITTEN)),
             ..BrokerState::default()
         };
-        derive_returned_file(&state).map(|it| it.file.0).map_err(|it| it.what().to_owned())
+        derive_returned_file(&state).map(|returned| returned.file.0).map_err(|failure| failure.what().to_owned())
     }
 
     #[test]

@@ -53,7 +53,11 @@ mod tests {
             (5, Ok(vec![WaitReason::NotRegistered(NodeId(5))])),
             (77, Err(ExitStatus::Failed)),
         ] {
-            assert_eq!(list_unmet_conditions(&roll, NodeId(broker)).map_err(|it| it.exit()), expected, "{broker}");
+            assert_eq!(
+                list_unmet_conditions(&roll, NodeId(broker)).map_err(|failure| failure.exit()),
+                expected,
+                "{broker}"
+            );
         }
         let mut emptied = roll.clone();
         emptied.broker_mut(NodeId(0)).messages =

@@ -49,7 +49,7 @@ pub(crate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Clust
             release: "kafka_2.13-4.4.0".to_owned(),
             ..MigrationRoute::default()
         },
-        modes: controllers.newest_status().map(|it| Ok(it.modes.clone())),
+        modes: controllers.newest_status().map(|status| Ok(status.modes.clone())),
         roll: Some(Ok(RollReport::default())),
         controllers,
         zookeeper: None,
@@ -69,13 +69,13 @@ fn a_stage_is_done_only_if_the_machines_show_it() {
     use crate::StageName::{Brokers, Controllers, Finalize, Finish, HandOver, Takeover};
     type Change = fn(&mut StatusReport);
     let waiting: Change = |_| {};
-    let half_way: Change = |it| copy(it, &[1], &[2]);
-    let rolled: Change = |it| copy(it, &[1, 2], &[]);
-    let on_trial: Change = |it| {
-        copy(it, &[], &[1]);
-        it.taking_over = true;
+    let half_way: Change = |status| copy(status, &[1], &[2]);
+    let rolled: Change = |status| copy(status, &[1, 2], &[]);
+    let on_trial: Change = |status| {
+        copy(status, &[], &[1]);
+        status.taking_over = true;
     };
-    let finalized: Change = |it| it.finalized = true;
+    let finalized: Change = |status| status.finalized = true;
     for (letters, change, stage, can_be_undone) in [
         ("---", waiting, Some(Controllers), Some(true)),
         ("--?", waiting, Some(Controllers), None),

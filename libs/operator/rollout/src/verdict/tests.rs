@@ -120,15 +120,15 @@ fn gather(baseline: ClusterBaseline, after: &[ReadingBuilder]) -> ClientEvidence
 
 fn list_blockers(evidence: &ClientEvidence, occasion: RollCallOccasion, accepted: &str) -> Vec<String> {
     let roll_call = evidence.take_roll_call(occasion, &accepted.parse().unwrap());
-    let blocking = roll_call.rows.iter().filter(|it| it.is_blocking());
-    let blockers = Vec::from_iter(blocking.flat_map(|it| &it.accept).map(ToString::to_string));
+    let blocking = roll_call.rows.iter().filter(|row| row.is_blocking());
+    let blockers = Vec::from_iter(blocking.flat_map(|row| &row.accept).map(ToString::to_string));
     assert_eq!(refuse_unaccepted(&roll_call, RollbackOption::Available).is_ok(), blockers.is_empty());
     blockers
 }
 
 fn list_names(roll_call: &RollCall, answer: ClientAnswer, subject: RowSubject) -> Vec<&str> {
-    let rows = roll_call.rows.iter().filter(|it| it.answer == answer && it.subject == subject);
-    rows.flat_map(|it| &it.things.names).map(String::as_str).collect()
+    let rows = roll_call.rows.iter().filter(|row| row.answer == answer && row.subject == subject);
+    rows.flat_map(|row| &row.things.names).map(String::as_str).collect()
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn one_refusal_that_the_cluster_did_not_have_stops_the_roll() {
         ("a group rebalances", quiet(), quiet().counted("Heartbeat.REBALANCE_IN_PROGRESS", 90), None),
     ];
     for (what, before, after, expected) in rows {
-        let expected = Vec::from_iter(expected.map(|it| format!("CLIENTS_REFUSED:{it}")));
+        let expected = Vec::from_iter(expected.map(|subject| format!("CLIENTS_REFUSED:{subject}")));
         // What any broker had counts, because a client may come to another one.
         let evidence = gather(make_baseline(2, &before), &[after]);
         assert_eq!(list_blockers(&evidence, RollCallOccasion::Restart(NodeId(1)), ""), expected, "{what}");

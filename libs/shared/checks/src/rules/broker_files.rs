@@ -193,7 +193,8 @@ mod tests {
             ("log.message.timestamp.difference.max.ms=5", "log.message.timestamp.after.max.ms instead"),
         ] {
             let found = check_file(&file(line), &ClusterFacts::default());
-            let about_it = found.iter().find(|it| line.starts_with(it.cause.split(':').next().unwrap())).unwrap();
+            let about_it =
+                found.iter().find(|finding| line.starts_with(finding.cause.split(':').next().unwrap())).unwrap();
             assert!(about_it.remedy.ends_with(expected), "{line}: {}", about_it.remedy);
         }
     }

@@ -155,7 +155,8 @@ mod tests {
             .brokers
             .files
             .push(crate::BrokerFile { name: "file".into(), config: BrokerConfig::parse("broker.id=4").unwrap() });
-        let found: Vec<_> = unknown_settings(&facts).into_iter().map(|it| (it.code, it.subject)).collect();
+        let found: Vec<_> =
+            unknown_settings(&facts).into_iter().map(|finding| (finding.code, finding.subject)).collect();
         assert_eq!(found, [(Code::DescribeDenied, NodeId(2).into()), (Code::BrokerNotAsked, NodeId(3).into())]);
     }
 
@@ -185,7 +186,7 @@ mod tests {
             facts.controllers.file = BrokerSettings::of([(PROTOCOL_MAP, "CONTROLLER:SASL_SSL")]);
             facts.brokers.listeners.insert(NodeId(1), [(own.to_owned(), SecurityProtocol::PLAINTEXT)].into());
             facts.brokers.dynamic_protocol_maps.insert(NodeId(1), map.to_owned());
-            let remedy = incomplete_dynamic_maps(&facts).pop().map(|it| it.remedy);
+            let remedy = incomplete_dynamic_maps(&facts).pop().map(|finding| finding.remedy);
             assert_eq!(remedy.is_some(), expected.is_some(), "{map}");
             assert!(remedy.iter().zip(expected).all(|(remedy, end)| remedy.ends_with(end)), "{remedy:?}");
         }
@@ -202,7 +203,10 @@ mod tests {
                 facts.brokers.files.extend(are_files_known.then(|| crate::BrokerFile { name: "file".into(), config }));
                 facts.brokers.add_answer(NodeId(id), Err(ChannelError::transient("wrong password")));
                 let found = unknown_settings(&facts);
-                assert!(found.iter().any(|it| it.code == expected && it.cause.contains("wrong password")), "{found:?}");
+                assert!(
+                    found.iter().any(|finding| finding.code == expected && finding.cause.contains("wrong password")),
+                    "{found:?}"
+                );
             }
         }
     }

@@ -246,7 +246,7 @@ mod tests {
             let codes = |facts: &ClusterFacts| {
                 check_part(CheckOccasion::Restart, &[FactSource::Requests], facts)
                     .iter()
-                    .map(|it| it.code)
+                    .map(|finding| finding.code)
                     .collect::<Vec<_>>()
             };
             assert_eq!(codes(&facts), [expected], "{requests:?}");
@@ -285,7 +285,7 @@ mod tests {
             let is_found = |facts: &ClusterFacts| {
                 check_part(CheckOccasion::Restart, &[FactSource::Requests], facts)
                     .iter()
-                    .any(|it| it.code == Code::ClientUnsupported)
+                    .any(|finding| finding.code == Code::ClientUnsupported)
             };
             assert_eq!(is_found(&facts), is_blocked, "{version} at {listener}");
             assert!(

@@ -460,7 +460,7 @@ mod tests {
             facts.controllers.firewalled.extend(is_firewalled.then(|| "PLAINTEXT".to_owned()));
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
             let found = [exposed_relays(&facts), joined_networks(&facts), open_relays(&facts)].concat();
-            assert_eq!(found.first().map(|it| it.code), expected, "{listeners}, {addresses:?}");
+            assert_eq!(found.first().map(|finding| finding.code), expected, "{listeners}, {addresses:?}");
         }
     }
 
@@ -473,7 +473,7 @@ mod tests {
             assert_eq!(
                 crate::check_part(occasion, &[crate::FactSource::Settings], &facts)
                     .iter()
-                    .map(|it| it.code)
+                    .map(|finding| finding.code)
                     .collect::<Vec<_>>(),
                 [Code::BrokerNotAsked]
             );
@@ -522,7 +522,8 @@ mod tests {
                 crate::CheckOccasion::Takeover,
                 crate::CheckOccasion::InCharge,
             ] {
-                let is_found = crate::check(occasion, &facts).iter().any(|it| it.code == Code::AnonymousSuperUser);
+                let is_found =
+                    crate::check(occasion, &facts).iter().any(|finding| finding.code == Code::AnonymousSuperUser);
                 assert_eq!(is_found, is_refused, "{relay}, {auth}, {listeners}, {occasion:?}");
             }
         }

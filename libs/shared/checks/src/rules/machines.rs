@@ -303,7 +303,7 @@ mod tests {
         ] {
             let facts = ClusterFacts { machines, ..ClusterFacts::default() };
             let first = check_all(&facts).into_iter().next();
-            assert_eq!(first.map(|it| it.code), named, "{:?}", facts.machines);
+            assert_eq!(first.map(|finding| finding.code), named, "{:?}", facts.machines);
             assert_eq!(
                 !check_part(CheckOccasion::Restart, &[Machines, NewRelease], &facts).is_empty(),
                 refused,
@@ -316,7 +316,7 @@ mod tests {
     #[test]
     fn ports_that_one_firewall_closes_are_one_finding() {
         let closed = |host: &str, addresses: &[&str]| MachineFacts {
-            faults: addresses.iter().map(|it| MachineFault::ClosedPort((*it).to_owned())).collect(),
+            faults: addresses.iter().map(|address| MachineFault::ClosedPort((*address).to_owned())).collect(),
             ..MachineFacts::new(host, None)
         };
         for (machines, expected) in [

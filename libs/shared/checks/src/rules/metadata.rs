@@ -182,7 +182,9 @@ mod tests {
             let Finding { code, files, .. } = ignored_configs(&facts).remove(0);
             assert_eq!((code, files.len()), (Code::ConfigRenamed, count));
             assert!(
-                files.iter().all(|it| it.text.contains("timestamp.before.max.ms=9,message.timestamp.after.max.ms=9"))
+                files
+                    .iter()
+                    .all(|file| file.text.contains("timestamp.before.max.ms=9,message.timestamp.after.max.ms=9"))
             );
         }
     }
@@ -216,7 +218,7 @@ mod tests {
                 assert_eq!(
                     crate::check_part(crate::CheckOccasion::Permit, &[crate::FactSource::Metadata], &facts)
                         .first()
-                        .map(|it| it.code),
+                        .map(|finding| finding.code),
                     expected,
                     "{record:?}"
                 );

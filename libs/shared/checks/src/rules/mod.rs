@@ -198,9 +198,9 @@ mod tests {
             (CheckOccasion::Report, &[Settings, Metadata]),
         ] {
             let check_without = |missing: Option<FactSource>| {
-                let gathered = sources.iter().copied().filter(|it| Some(*it) != missing).collect();
+                let gathered = sources.iter().copied().filter(|source| Some(*source) != missing).collect();
                 let found = check(occasion, &ClusterFacts { gathered, ..ClusterFacts::default() });
-                found.iter().map(|it| (it.severity, it.subject.to_string())).collect::<Vec<_>>()
+                found.iter().map(|finding| (finding.severity, finding.subject.to_string())).collect::<Vec<_>>()
             };
             assert_eq!(check_without(None), [], "{occasion:?}");
             for source in sources {

@@ -114,7 +114,7 @@ mod tests {
         ] {
             let mut facts = ClusterFacts::default();
             facts.zookeeper.beside_chroot = vec![name.to_owned()];
-            assert_eq!(zookeeper_users(&facts).first().map(|it| it.code), beside, "{name}");
+            assert_eq!(zookeeper_users(&facts).first().map(|finding| finding.code), beside, "{name}");
             facts.zookeeper.foreign_znodes = vec![format!("/{name}")];
             assert_eq!(zookeeper_users(&facts)[0].code, within, "{name}");
         }

@@ -151,9 +151,9 @@ mod tests {
         ] {
             let facts = facts_with(release);
             let found = [unsupported_releases(&facts), releases_to_follow(&facts)].concat();
-            assert!(found.iter().map(|it| it.code).eq(expected.map(|it| it.0)), "{release}: {found:?}");
+            assert!(found.iter().map(|finding| finding.code).eq(expected.map(|row| row.0)), "{release}: {found:?}");
             assert!(found.iter().zip(expected).all(|(it, (_, words))| it.remedy.contains(words)), "{found:?}");
-            let is_refused = check(CheckOccasion::Takeover, &facts).iter().any(|it| found.contains(it));
+            let is_refused = check(CheckOccasion::Takeover, &facts).iter().any(|finding| found.contains(finding));
             assert_eq!(is_refused, release < V2_8, "{release}");
         }
         let mut with_migration_settings = facts_with(V3_4);
@@ -179,7 +179,7 @@ mod tests {
         ] {
             let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
             facts.brokers.running = running.iter().copied().map(NodeId).collect();
-            facts.brokers.protocols.extend(protocol.map(|it| (NodeId(1), it)));
+            facts.brokers.protocols.extend(protocol.map(|version| (NodeId(1), version)));
             assert_eq!(!old_message_formats(&facts).is_empty(), is_named, "{running:?} {protocol:?}");
         }
     }
@@ -190,8 +190,11 @@ mod tests {
             let mut facts = facts_with(release);
             let config = BrokerConfig::parse("broker.id=1\nquota.producer.default=1000").unwrap();
             facts.brokers.files.push(BrokerFile { name: "file".into(), config });
-            let remedy = check_all(&facts).into_iter().find(|it| it.code == Code::QuotaLapses).map(|it| it.remedy);
-            assert_eq!(remedy.is_some_and(|it| it.ends_with("producer_byte_rate=1000")), is_named, "{release}");
+            let remedy = check_all(&facts)
+                .into_iter()
+                .find(|finding| finding.code == Code::QuotaLapses)
+                .map(|finding| finding.remedy);
+            assert_eq!(remedy.is_some_and(|remedy| remedy.ends_with("producer_byte_rate=1000")), is_named, "{release}");
         }
     }
 }

@@ -220,9 +220,9 @@ pub(super) mod tests {
         ];
         for (replicas, min_in_sync, words) in rows {
             let mut facts = facts_with(&[(replicas, replicas)], &[("t1", "min.insync.replicas", min_in_sync)]);
-            let text: String = group_findings(&too_few_replicas(&facts)).iter().map(|it| it.text()).collect();
+            let text: String = group_findings(&too_few_replicas(&facts)).iter().map(|finding| finding.text()).collect();
             assert!(
-                text.is_empty() == words.is_empty() && words.iter().all(|it| text.contains(it)),
+                text.is_empty() == words.is_empty() && words.iter().all(|word| text.contains(word)),
                 "{replicas:?}: {text}"
             );
             facts.accepted = "TOO_FEW_REPLICAS:t1".parse().unwrap();
@@ -237,7 +237,7 @@ pub(super) mod tests {
         assert_eq!(group_findings(&found).len(), 1);
         let script = &found[0].files[0].text;
         assert!(
-            ["t1", "t2"].iter().all(|it| script.contains(&format!("{it} --add-config min.insync.replicas=2\n"))),
+            ["t1", "t2"].iter().all(|topic| script.contains(&format!("{topic} --add-config min.insync.replicas=2\n"))),
             "{script}"
         );
     }
@@ -248,11 +248,9 @@ pub(super) mod tests {
         for (rate, count) in [("follower.replication.throttled.rate", 1), ("leader.replication.throttled.rate", 0)] {
             let found = forgotten_throttles(&facts_with(&[(&[1, 2], &[1, 2])], &[replicas, ("2", rate, "10")]));
             assert_eq!(found.len(), count, "{rate}");
-            assert!(
-                found.iter().all(|it| it.files[0]
-                    .text
-                    .ends_with("t1 --delete-config follower.replication.throttled.replicas\n"))
-            );
+            assert!(found.iter().all(|finding| {
+                finding.files[0].text.ends_with("t1 --delete-config follower.replication.throttled.replicas\n")
+            }));
         }
     }
 }

@@ -109,7 +109,8 @@ mod tests {
                 facts.controllers.relays.insert("OUT".into(), SecurityProtocol::PLAINTEXT);
                 let find = |facts: &ClusterFacts| {
                     let found = check(CheckOccasion::Takeover, facts);
-                    [Code::NamedUsersOnly, Code::BrokerUsersMissing].map(|code| found.iter().any(|it| it.code == code))
+                    [Code::NamedUsersOnly, Code::BrokerUsersMissing]
+                        .map(|code| found.iter().any(|finding| finding.code == code))
                 };
                 assert_eq!(find(&facts), expected, "{settings:?}, {procedure:?}");
                 facts.controllers.accepts_named_users = true;

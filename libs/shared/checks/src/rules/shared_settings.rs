@@ -203,7 +203,7 @@ mod tests {
                 .extend(in_brokers_file.map(|users| BrokerFile { name: "file".into(), config: file(users) }));
             let found = [differences(&facts), unverified(&facts)].concat();
             assert_eq!(
-                found.iter().map(|it| it.code).collect::<Vec<_>>(),
+                found.iter().map(|finding| finding.code).collect::<Vec<_>>(),
                 expected,
                 "{in_copy:?}, {in_brokers_file:?}"
             );

@@ -64,9 +64,9 @@ mod tests {
         facts.transactions.unread_brokers.insert(NodeId(1), "it did not respond".to_owned());
         facts.transactions.unread_topics.insert("secret".into());
         let mut found = check_all(&facts);
-        found.retain(|it| !before.contains(it));
+        found.retain(|finding| !before.contains(finding));
         assert_eq!(
-            Vec::from_iter(found.iter().map(|it| (it.code, it.affected.len()))),
+            Vec::from_iter(found.iter().map(|finding| (finding.code, finding.affected.len()))),
             [(Code::TransactionOpen, 5), (Code::TransactionsUnknown, 0), (Code::TransactionsUnknown, 1)]
         );
     }

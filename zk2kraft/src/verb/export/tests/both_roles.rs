@@ -39,7 +39,7 @@ async fn it_can_be_undone_until_kafka_has_started() {
     };
     let done = export().await.unwrap();
     assert_eq!(done["voters"], "1@k1:9093,2@k2:9093");
-    assert!(done["files"].as_array().unwrap().iter().all(|it| Path::new(it.as_str().unwrap()).is_file()));
+    assert!(done["files"].as_array().unwrap().iter().all(|file| Path::new(file.as_str().unwrap()).is_file()));
     for (count, expected) in [(3, "broker 2 has replicas"), (4, "settings of broker 2")] {
         let refusal = undo_export(&arguments(&flags[..count])).unwrap_err().to_string();
         assert!(refusal.contains(expected), "{refusal}");

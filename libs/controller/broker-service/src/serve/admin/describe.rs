@@ -237,9 +237,9 @@ mod tests {
         let file = BTreeMap::from([("log.retention.ms".to_owned(), "4".to_owned())]);
         let shown = controller_configs(&image, own, &file);
         let entries: Vec<_> =
-            shown.iter().map(|it| build_config_result(ConfigResourceType::Broker, it, true)).collect();
-        let brief = |it: &DescribeConfigsResourceResult| {
-            (it.name.to_string(), it.value.as_ref().map(ToString::to_string), it.config_source)
+            shown.iter().map(|config| build_config_result(ConfigResourceType::Broker, config, true)).collect();
+        let brief = |config: &DescribeConfigsResourceResult| {
+            (config.name.to_string(), config.value.as_ref().map(ToString::to_string), config.config_source)
         };
         let expected =
             [("log.cleaner.threads", Some("2"), 2), ("ssl.key.password", None, 3), ("log.retention.ms", Some("4"), 4)];

@@ -307,7 +307,7 @@ async fn a_broker_that_falls_silent_leads_no_more_and_comes_back() {
     let second = joined(&served, &mut clients[1], 2).await;
     topic(&served).await;
     let leads = |image: &metadata_core::image::MetadataImage| {
-        image.topics().partition(TOPIC, PartitionId(0)).map(|it| (it.leader, it.isr.to_vec()))
+        image.topics().partition(TOPIC, PartitionId(0)).map(|partition| (partition.leader, partition.isr.to_vec()))
     };
     let [_, other] = &mut clients;
     // 2 continues, and 1 is silent.
@@ -356,7 +356,7 @@ async fn a_broker_that_shuts_down_hands_over_first_and_one_that_is_unregistered_
     assert!(!client.ask(&goes, 1).await.should_shut_down);
     let handed_over = |image: &MetadataImage| {
         let partition = image.topics().partition(TOPIC, PartitionId(0));
-        partition.is_some_and(|it| (it.leader, &it.isr[..]) == (Some(NodeId(2)), &[NodeId(2)][..]))
+        partition.is_some_and(|partition| (partition.leader, &partition.isr[..]) == (Some(NodeId(2)), &[NodeId(2)][..]))
     };
     served.until("broker 2 leads", handed_over).await;
     assert!(!client.ask(&goes, 1).await.should_shut_down, "broker 2 does not know yet that it leads");
@@ -393,7 +393,7 @@ async fn preferred_leaders_lead_again_by_themselves() {
     joined(&served, &mut client, 2).await;
     topic_led_by(&served, NodeId(2)).await;
     let led_by_the_first = |image: &MetadataImage| {
-        image.topics().partition(TOPIC, PartitionId(0)).is_some_and(|it| it.leader == Some(NodeId(1)))
+        image.topics().partition(TOPIC, PartitionId(0)).is_some_and(|partition| partition.leader == Some(NodeId(1)))
     };
     served.until("broker 1 leads", led_by_the_first).await;
 }
@@ -423,7 +423,7 @@ async fn a_partition_without_a_leader_is_looked_at_again_when_its_config_allows_
     };
     served.append(vec![VersionedRecord::new(allowed, 0)]).await;
     let led = |image: &MetadataImage| {
-        image.topics().partition(TOPIC, PartitionId(0)).is_some_and(|it| it.leader == Some(NodeId(1)))
+        image.topics().partition(TOPIC, PartitionId(0)).is_some_and(|partition| partition.leader == Some(NodeId(1)))
     };
     served.until("broker 1 leads", led).await;
 }

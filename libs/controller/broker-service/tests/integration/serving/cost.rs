@@ -25,8 +25,8 @@ impl Sequence<'_> {
     /// All of them, found by experiment so that no request needs code of its own: each copy of an element adds the same to the request.
     fn find_all(frame: &[u8]) -> Vec<Sequence<'_>> {
         let size = |frame: &[u8]| Some(format!("{:?}", decode_request(frame)?).len());
-        let grows_evenly = |it: &Sequence<'_>| {
-            let mut sizes = (1..4).map(|copies| size(&it.with_copies(copies, false)));
+        let grows_evenly = |sequence: &Sequence<'_>| {
+            let mut sizes = (1..4).map(|copies| size(&sequence.with_copies(copies, false)));
             let mut next = || sizes.next().flatten();
             next().and_then(|one| Some((one, next()?, next()?))).is_some_and(|(a, b, c)| a < b && b - a == c - b)
         };
@@ -42,14 +42,15 @@ impl Sequence<'_> {
     fn with_copies(&self, copies: usize, are_distinct: bool) -> Vec<u8> {
         let (before, rest) = self.frame.split_at(self.length_at);
         let element = &self.frame[self.length_at + 1..self.element_end];
-        let name_at = element.windows(3).position(|it| it.iter().all(u8::is_ascii_alphabetic)).filter(|_| are_distinct);
+        let is_name = |window: &[u8]| window.iter().all(u8::is_ascii_alphabetic);
+        let name_at = if are_distinct { element.windows(3).position(is_name) } else { None };
         let mut frame = before.to_vec();
         put_uvarint(&mut frame, u32::from(rest[0]) + u32::try_from(copies).unwrap());
         for copy in 0..copies {
             let start = frame.len();
             frame.extend(element);
             if let Some(at) = name_at {
-                let letters = [copy, copy / 26, copy / 676].map(|it| b'a' + (it % 26) as u8);
+                let letters = [copy, copy / 26, copy / 676].map(|digit| b'a' + (digit % 26) as u8);
                 frame[start + at..][..3].copy_from_slice(&letters);
             }
         }

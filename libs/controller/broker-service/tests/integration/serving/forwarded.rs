@@ -83,7 +83,7 @@ async fn topics_come_and_go_in_every_version_that_clients_speak() {
         assert_eq!((made.topics[0].error_code, &made.topics[0].name[..]), (0, &name[..]), "{version}");
         if version >= 5 {
             let configs = made.topics[0].configs.as_ref().unwrap();
-            assert!(configs.iter().any(|it| &*it.name == "retention.ms"), "{version}");
+            assert!(configs.iter().any(|config| &*config.name == "retention.ms"), "{version}");
             assert_eq!((made.topics[0].num_partitions, made.topics[0].replication_factor), (2, 1));
         }
         let again = forward(&mut client, "admin", &topic(&name, 2), version).await.unwrap();
@@ -98,7 +98,7 @@ async fn topics_come_and_go_in_every_version_that_clients_speak() {
             _ => DeleteTopicsRequest::default().with_topic_names(vec![name]),
         };
         let gone = forward(&mut client, "admin", &request, version).await.unwrap();
-        let codes: Vec<_> = gone.responses.iter().map(|it| it.error_code).collect();
+        let codes: Vec<_> = gone.responses.iter().map(|result| result.error_code).collect();
         assert_eq!(codes, if version == 6 { vec![42, 0] } else { vec![0] }, "{version}");
     }
     let left: BTreeSet<_> = served.log.image().topics().iter_by_name().map(|(name, _)| name.to_string()).collect();

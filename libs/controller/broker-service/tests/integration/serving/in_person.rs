@@ -47,7 +47,10 @@ async fn who_the_controllers_are_is_told_to_who_asks_for_them() {
     let mut tool = served.client().await;
     let told = tool.ask(&cluster(CONTROLLERS), 1).await;
     assert_eq!((told.error_code, told.controller_id.0, told.endpoint_type), (0, OWN.0, CONTROLLERS));
-    assert_eq!(told.brokers.iter().map(|it| (it.broker_id.0, it.port)).collect::<Vec<_>>(), [(OWN.0, 9093)]);
+    assert_eq!(
+        told.brokers.iter().map(|broker| (broker.broker_id.0, broker.port)).collect::<Vec<_>>(),
+        [(OWN.0, 9093)]
+    );
     // Create, Alter, Describe, ClusterAction, both operations on configs, IdempotentWrite.
     assert_eq!(told.cluster_authorized_operations, 0b1_1111_1010_0000 & !(1 << 6));
     for (version, endpoint_type, error) in [
@@ -66,7 +69,7 @@ async fn configs_and_entries_are_shown_as_the_log_has_them() {
     joined(&served, &mut tool, 1).await;
     assert_eq!(tool.ask(&topic("orders", 1), 7).await.topics[0].error_code, 0);
     let shown = tool.ask(&configs(2, "orders"), 4).await;
-    let retention = shown.results[0].configs.iter().find(|it| it.name.as_str() == "retention.ms").unwrap();
+    let retention = shown.results[0].configs.iter().find(|config| config.name.as_str() == "retention.ms").unwrap();
     assert_eq!((retention.value.as_ref().unwrap().as_str(), retention.config_source), ("604800000", 5));
     for version in 0..=4 {
         assert!(tool.ask(&configs(2, "orders"), version).await.results[0].configs.len() > 20, "{version}");

@@ -54,7 +54,7 @@ mod tests {
             add_request(&mut tallies, &format!("Request{number}.v0"), "client", number);
         }
         assert_eq!(tallies.len(), KINDS_MAX + 1);
-        assert_eq!(tallies.values().map(|it| it.count).sum::<u64>(), 2000);
+        assert_eq!(tallies.values().map(|tally| tally.count).sum::<u64>(), 2000);
         let clients = (0..CLIENTS_MAX).map(|number| format!("client {number}")).collect();
         assert_eq!(tallies["login"], RequestTally { count: 1000, last_at: 999, clients });
     }

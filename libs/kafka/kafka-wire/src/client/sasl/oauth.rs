@@ -110,7 +110,7 @@ mod tests {
             assert!(!format!("{:?}", message.as_ref().err()).contains("hunter2"));
             assert_eq!(
                 message.ok(),
-                expected.map(|it| format!("n,,\x01auth=Bearer {it}\x01pool=p\x01\x01").into_bytes())
+                expected.map(|token| format!("n,,\x01auth=Bearer {token}\x01pool=p\x01\x01").into_bytes())
             );
         }
     }

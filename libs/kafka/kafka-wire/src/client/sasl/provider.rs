@@ -220,7 +220,7 @@ mod tests {
         ] {
             let outcome = match parse_token_response(StatusCode::from_u16(status).unwrap(), body.as_bytes(), UNIX_EPOCH)
             {
-                Ok(it) => format!("for {} s", it.refresh_at.duration_since(UNIX_EPOCH).unwrap().as_secs()),
+                Ok(token) => format!("for {} s", token.refresh_at.duration_since(UNIX_EPOCH).unwrap().as_secs()),
                 Err(error) => format!("{error:?}"),
             };
             assert!(outcome.contains(expected) && !outcome.contains("hunter2"), "{body}: {outcome}");

@@ -202,6 +202,6 @@ mod tests {
             Some([with_controller(&whole.slice(..length), 12, &broker(3000))?, whole.slice(length..)].concat())
         });
         let changed: Vec<_> = changed.collect();
-        assert!(!changed.is_empty() && changed.iter().all(|it| *it == expected));
+        assert!(!changed.is_empty() && changed.iter().all(|listed| *listed == expected));
     }
 }

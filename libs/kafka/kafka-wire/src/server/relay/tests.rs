@@ -217,7 +217,10 @@ async fn a_controllers_business_is_answered_and_all_else_is_passed_on() {
     let passed_on = client.ask(&FindCoordinatorRequest::default(), 3).await.unwrap();
     assert_eq!(passed_on, FindCoordinatorRequest::KEY.to_be_bytes());
     let asked = controller.0.lock().clone();
-    assert_eq!(asked, ["AlterPartition", "AlterPartition", "CreateTopics"].map(|it| format!("{it} by User:ANONYMOUS")));
+    assert_eq!(
+        asked,
+        ["AlterPartition", "AlterPartition", "CreateTopics"].map(|api| format!("{api} by User:ANONYMOUS"))
+    );
 }
 
 #[tokio::test]

@@ -75,7 +75,8 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         file.controllers.listener = broker.controllers_listener().into();
         file.controllers.hosts = vec!["192.0.2.1".into()];
         file.brokers.inter_broker_listener = draft.inter_broker_listener();
-        file.brokers.listeners = draft.listeners.iter().map(|(name, it)| (name.clone(), it.to_string())).collect();
+        file.brokers.listeners =
+            draft.listeners.iter().map(|(name, listener)| (name.clone(), listener.to_string())).collect();
         file.set_settings(draft.settings.public());
         file.accept = "NAMED_USERS_ONLY:*".parse().unwrap();
         assert!(
@@ -95,7 +96,9 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         facts.zookeeper.guarded_resource = broker.get(AUTHORIZER).map(|_| "a topic".to_owned());
         facts.brokers.files.push(BrokerFile { name: "file".into(), config: broker.clone() });
         // These files are too short for a broker to start with.
-        let is_meant = |it: &checks::Finding| it.severity == Severity::Blocker && it.code != Code::BrokerConfigRefused;
+        let is_meant = |finding: &checks::Finding| {
+            finding.severity == Severity::Blocker && finding.code != Code::BrokerConfigRefused
+        };
         assert_eq!(check_all(&facts).into_iter().filter(is_meant).collect::<Vec<_>>(), [], "{text}");
         let logs_in = draft.protocol_of(&draft.inter_broker_listener()).sasl;
         let login = "zk2kraft.client.sasl.jaas.config";

@@ -264,7 +264,7 @@ mod tests {
     fn is_refused(broker: (i32, Result<BrokerState, Failure>), installed: [&str; 3], new: &str) -> bool {
         let survey = ClusterSurvey {
             brokers: [(NodeId(broker.0), broker.1)].into(),
-            ..survey("LFF", |it| copy(it, &[1], &[2]))
+            ..survey("LFF", |status| copy(status, &[1], &[2]))
         };
         let outdated = installed.map(|text| OutdatedFiles {
             installed_settings: (!text.is_empty()).then(|| Properties::parse(text).unwrap()),

@@ -40,7 +40,11 @@ fn a_fault_is_shown_for_as_long_as_it_matters_in_the_brokers_mode() {
         (KRaft, KRaft, &[]),
     ] {
         facts.brokers.modes = [(NodeId(1), own), (NodeId(2), other)].into();
-        assert_eq!(unfit_settings(&facts).iter().map(|it| it.code).collect::<Vec<_>>(), expected, "{own:?}, {other:?}");
+        assert_eq!(
+            unfit_settings(&facts).iter().map(|finding| finding.code).collect::<Vec<_>>(),
+            expected,
+            "{own:?}, {other:?}"
+        );
     }
 }
 
@@ -209,7 +213,7 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
     ];
     for (protocol, settings, controllers, expected) in rows {
         let found = objections(&broker(protocol, settings), controllers);
-        let told: Vec<_> = found.iter().map(|it| it.code).collect();
+        let told: Vec<_> = found.iter().map(|finding| finding.code).collect();
         assert_eq!(told, expected.iter().map(|(code, _)| *code).collect::<Vec<_>>(), "{protocol} {settings:?}");
         for (objection, (_, part)) in found.iter().zip(*expected) {
             let line = objection.sentence();
@@ -221,7 +225,8 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
 
 #[test]
 fn the_limit_counts_that_applies_to_a_controllers_own_address() {
-    let hosts = [("c1", "10.0.0.1"), ("c2", "10.0.0.2")].map(|(name, it)| (name.into(), vec![it.parse().unwrap()]));
+    let hosts =
+        [("c1", "10.0.0.1"), ("c2", "10.0.0.2")].map(|(name, address)| (name.into(), vec![address.parse().unwrap()]));
     let controllers = ControllerFacts { hosts: hosts.into(), ..ControllerFacts::default() };
     let advice = |per_ip, overrides: &str| {
         let broker = BrokerSettings::of([(PER_IP, per_ip), (PER_IP_OVERRIDES, overrides)]);
@@ -274,5 +279,5 @@ fn every_row_of_the_table_can_be_found() {
     let ours =
         controllers(&[("IN", SecurityProtocol::PLAINTEXT), ("OUT", SecurityProtocol { tls: true, sasl: false })]);
     let found = objections(&BrokerSettings::of(everything), &ours);
-    assert!(found.iter().map(|it| it.code).eq(SETTING_RULES.iter().map(|(code, ..)| *code)), "{found:?}");
+    assert!(found.iter().map(|finding| finding.code).eq(SETTING_RULES.iter().map(|(code, ..)| *code)), "{found:?}");
 }
