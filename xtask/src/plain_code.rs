@@ -1,29 +1,31 @@
-//! Tests that keep compressed code out of the product and out of xtask, where clippy has no lint for it.
+//! Tests that keep compressed code out of the repository, where clippy has no lint for it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use syn::spanned::Spanned as _;
 use syn::visit::{self, Visit};
-use syn::{Expr, ExprAssign, ExprClosure, ExprLet, ExprMethodCall, ItemMod, Local, Pat};
+use syn::{Expr, ExprAssign, ExprLet, ExprMethodCall, Local, Pat, PatIdent};
 
 use crate::repository_root;
 
-const CHECKED_FOLDERS: [&str; 9] = [
+const CHECKED_FOLDERS: [&str; 11] = [
     "broker-registry",
     "fencing",
+    "fuzz/src",
     "libs",
     "metadata-core",
     "migration",
     "store-kraft",
     "store-zk",
+    "testbench",
     "xtask",
     "zk2kraft",
 ];
 
 const SHARED_LET: &str = "give each value a `let`, an assignment or a condition of its own";
 const FILTER_AS_CONDITION: &str = "write an `if`";
-const NAMELESS_PARAMETER: &str = "name what the closure takes";
+const NAMELESS_VARIABLE: &str = "name the variable for what it is";
 
 /// Collects the line of each compressed expression, with what to write instead.
 #[derive(Default)]
@@ -32,13 +34,6 @@ struct HabitFinder {
 }
 
 impl Visit<'_> for HabitFinder {
-    fn visit_item_mod(&mut self, module: &ItemMod) {
-        let is_for_tests = module.attrs.iter().any(|attribute| attribute.path().is_ident("cfg"));
-        if !is_for_tests {
-            visit::visit_item_mod(self, module);
-        }
-    }
-
     fn visit_local(&mut self, local: &Local) {
         if let Some(init) = &local.init
             && takes_tuple_apart(&local.pat, &init.expr)
@@ -69,11 +64,11 @@ impl Visit<'_> for HabitFinder {
         visit::visit_expr_method_call(self, call);
     }
 
-    fn visit_expr_closure(&mut self, closure: &ExprClosure) {
-        if closure.inputs.iter().any(|input| matches!(input, Pat::Ident(name) if name.ident == "it")) {
-            self.found.push((closure.span().start().line, NAMELESS_PARAMETER));
+    fn visit_pat_ident(&mut self, variable: &PatIdent) {
+        if variable.ident == "it" {
+            self.found.push((variable.span().start().line, NAMELESS_VARIABLE));
         }
-        visit::visit_expr_closure(self, closure);
+        visit::visit_pat_ident(self, variable);
     }
 }
 
@@ -102,10 +97,9 @@ fn find_habits(source: &str) -> Vec<(usize, &'static str)> {
     finder.found
 }
 
-/// The Rust files at or below `path`, without tests, examples and generated code.
+/// The Rust files at or below `path`, without generated code.
 fn list_checked_files(path: &Path) -> Vec<PathBuf> {
-    let name = path.file_stem().unwrap().to_string_lossy();
-    if name.ends_with("tests") || ["examples", "generated", "testkit"].contains(&&*name) {
+    if path.file_stem().is_some_and(|name| name == "generated") {
         return Vec::new();
     }
     let mut files = Vec::new();
@@ -131,7 +125,8 @@ fn each_habit_is_found_and_its_plain_relative_is_not() {
         ("Some(name).filter(|name| name.is_empty());", Some(FILTER_AS_CONDITION)),
         ("name.filter(|_| is_known);", Some(FILTER_AS_CONDITION)),
         ("names.filter(|name| name.is_empty());", None),
-        ("names.map(|it| it.len());", Some(NAMELESS_PARAMETER)),
+        ("names.map(|it| it.len());", Some(NAMELESS_VARIABLE)),
+        ("for (id, it) in brokers {}", Some(NAMELESS_VARIABLE)),
     ] {
         let found = find_habits(&format!("fn f() {{ {statement} }}"));
         assert_eq!(found.first().map(|(_, advice)| *advice), advice, "{statement}");
@@ -139,7 +134,7 @@ fn each_habit_is_found_and_its_plain_relative_is_not() {
 }
 
 #[test]
-fn the_product_has_no_compressed_code() {
+fn no_file_has_compressed_code() {
     let mut places = Vec::new();
     for folder in CHECKED_FOLDERS {
         for file in list_checked_files(&repository_root().join(folder)) {
