@@ -123,10 +123,7 @@ macro_rules! random_structs {
         impl Random for $name {
             fn random(source: &mut Source<'_>, version: i16) -> Self {
                 Self {
-                    $($field: match version >= $since {
-                        true => Random::random(source, version),
-                        false => Self::default().$field,
-                    },)*
+                    $($field: if version >= $since { Random::random(source, version) } else { Self::default().$field },)*
                     unknown_tags: source.unknown_tags(version),
                 }
             }

@@ -302,9 +302,10 @@ impl LeadershipTracker {
 
 impl MemberKnowledge {
     fn directory_of(&self, id: NodeId) -> Option<DirectoryId> {
-        match id == self.own {
-            true => Some(self.directory_id),
-            false => self.roster.as_ref().and_then(|roster| roster.directory_of(id)),
+        if id == self.own {
+            Some(self.directory_id)
+        } else {
+            self.roster.as_ref().and_then(|roster| roster.directory_of(id))
         }
     }
 

@@ -76,10 +76,8 @@ impl ChainActor {
         let edits = self.edits(before, after)?;
         // Whether parts of the change may be in ZooKeeper.
         let mut sent = false;
-        let unknown_if_sent = |error: Error, sent| match sent {
-            true => Error::unknown(error.kind(), error.to_string()),
-            false => error,
-        };
+        let unknown_if_sent =
+            |error: Error, sent| if sent { Error::unknown(error.kind(), error.to_string()) } else { error };
         for _ in 0..ROUNDS_MAX {
             self.settle_at(before).await.map_err(|error| unknown_if_sent(error, sent))?;
             match self.run_round(before, &edits, &mut sent).await {

@@ -196,10 +196,11 @@ impl ChainActor {
             Ok(()) => Box::pin(self.full_sync(&image, &MetadataImage::empty())).await,
             Err(error) => Err(Error::unknown(error.kind(), error.to_string())),
         };
-        let result = result.and_then(|report| match report.ahead.is_empty() {
-            true => Ok(()),
-            // The chain can't append the missing records to the log, so it fails. The marker's position has not moved.
-            false => {
+        let result = result.and_then(|report| {
+            if report.ahead.is_empty() {
+                Ok(())
+            } else {
+                // The chain can't append the missing records to the log, so it fails. The marker's position has not moved.
                 Err(Error::unknown(ErrorKind::Conflict, "ZooKeeper has changes that the log lacks; claim it again"))
             }
         });

@@ -34,9 +34,10 @@ fn configs(value: &str) -> Vec<metadata_core::record::VersionedRecord> {
 
 /// Registers a broker, or removes it.
 fn toggle_broker(present: bool) -> Vec<ZkOp> {
-    match present {
-        true => vec![ZkOp::create("/brokers/ids/1", "{}", ZkAcl::world_all())],
-        false => vec![ZkOp::delete("/brokers/ids/1", None)],
+    if present {
+        vec![ZkOp::create("/brokers/ids/1", "{}", ZkAcl::world_all())]
+    } else {
+        vec![ZkOp::delete("/brokers/ids/1", None)]
     }
 }
 

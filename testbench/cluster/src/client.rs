@@ -156,10 +156,11 @@ impl TrackingClient {
             answer = self.try_create_topic(via, name, replicas).await;
             self.read_partition(via, name, 0).await.is_ok_and(|partition| partition.leader.is_some())
         });
-        match created.await {
-            true => Ok(()),
-            false => Err(Failure::failed(format!("the topic {name} was not created"))
-                .whys(answer.err().map(|failure| failure.to_string()))),
+        if created.await {
+            Ok(())
+        } else {
+            Err(Failure::failed(format!("the topic {name} was not created"))
+                .whys(answer.err().map(|failure| failure.to_string())))
         }
     }
 

@@ -100,9 +100,10 @@ impl<'a> RunningCommand<'a> {
         let text = std::fs::read_to_string(&*output).map_err(|error| Failure::failed("no output").because(&error))?;
         run.transcribe(format_args!("`{typed}` ended, {status}\n{text}"));
         let output = CommandOutput { code: status.code(), text };
-        match output.ended_with(ExitStatus::Usage) {
-            true => Err(Failure::failed(format!("`{typed}` was not understood")).why(output.to_string())),
-            false => Ok(output),
+        if output.ended_with(ExitStatus::Usage) {
+            Err(Failure::failed(format!("`{typed}` was not understood")).why(output.to_string()))
+        } else {
+            Ok(output)
         }
     }
 }

@@ -30,8 +30,9 @@ pub async fn holds_within(within: Duration, mut is_met: impl AsyncFnMut() -> boo
 /// # Errors
 /// It is not met within three minutes.
 pub async fn wait_until(what: &str, is_met: impl AsyncFnMut() -> bool) -> Result<(), Failure> {
-    match holds_within(STEP_MAX, is_met).await {
-        true => Ok(()),
-        false => Err(Failure::failed(format!("this did not happen within {} s: {what}", STEP_MAX.as_secs()))),
+    if holds_within(STEP_MAX, is_met).await {
+        Ok(())
+    } else {
+        Err(Failure::failed(format!("this did not happen within {} s: {what}", STEP_MAX.as_secs())))
     }
 }

@@ -61,13 +61,12 @@ impl DiskUsage {
         let mut all = Self::default();
         for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
-            let found = match metadata.is_dir() {
-                true => Self::of(&entry.path()),
-                false => {
-                    let is_snapshot = entry.path().extension().is_some_and(|extension| extension == "checkpoint");
-                    let snapshot = if is_snapshot { metadata.len() } else { 0 };
-                    Self { bytes: metadata.len(), files: 1, snapshot }
-                }
+            let found = if metadata.is_dir() {
+                Self::of(&entry.path())
+            } else {
+                let is_snapshot = entry.path().extension().is_some_and(|extension| extension == "checkpoint");
+                let snapshot = if is_snapshot { metadata.len() } else { 0 };
+                Self { bytes: metadata.len(), files: 1, snapshot }
             };
             all.bytes += found.bytes;
             all.files += found.files;

@@ -68,10 +68,7 @@ fn main() -> std::process::ExitCode {
 
 /// The events that a run of any length must have covered.
 pub(crate) fn kinds(with_messages: bool) -> Vec<&'static str> {
-    match with_messages {
-        true => messages::kinds().collect(),
-        false => chance::KINDS.into_iter().chain(writers::KINDS).collect(),
-    }
+    if with_messages { messages::kinds().collect() } else { chance::KINDS.into_iter().chain(writers::KINDS).collect() }
 }
 
 /// The result of a history.

@@ -86,9 +86,10 @@ impl AnswerPair {
                 answers.each_ref().map(String::as_str),
             )
         };
-        let is_bad_luck = match is_taken_over {
-            true => is_transient(&self.last[REFERENCE]) && !request.changes_partitions(),
-            false => self.had_transient_error(),
+        let is_bad_luck = if is_taken_over {
+            is_transient(&self.last[REFERENCE]) && !request.changes_partitions()
+        } else {
+            self.had_transient_error()
         };
         let mut differences = Vec::new();
         if !has_fault && self.repetitions > 0 {

@@ -76,9 +76,10 @@ impl TwinClients {
         let answer = answers.remove("answer").unwrap_or_default();
         // A mistake in our use of the client would be the same for both clusters.
         let code = answer.split(':').next().unwrap_or_default();
-        match !code.is_empty() && code.chars().all(|character| character.is_ascii_uppercase() || character == '_') {
-            true => Ok(answer),
-            false => Err(Failure::failed(format!("{client:?} can't send {request:?}")).why(answer)),
+        if !code.is_empty() && code.chars().all(|character| character.is_ascii_uppercase() || character == '_') {
+            Ok(answer)
+        } else {
+            Err(Failure::failed(format!("{client:?} can't send {request:?}")).why(answer))
         }
     }
 

@@ -198,16 +198,17 @@ impl HistoryGenerator<'_> {
             self.expect_success(&request);
             return self.steps.push(HistoryStep::OldTool(request));
         }
-        let user = match self.settings.is_secured {
-            true => self.random.pick([
+        let user = if self.settings.is_secured {
+            self.random.pick([
                 RequestUser::Anonymous,
                 RequestUser::Admin,
                 RequestUser::Admin,
                 RequestUser::Alice,
                 RequestUser::Alice,
                 RequestUser::Bob,
-            ]),
-            false => RequestUser::Anonymous,
+            ])
+        } else {
+            RequestUser::Anonymous
         };
         let request = self.request(kinds);
         self.push_request(user, request);

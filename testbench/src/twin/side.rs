@@ -164,9 +164,10 @@ impl<'a> TwinCluster<'a> {
             let is_done = ["ELECTION_NOT_NEEDED", "TOPIC_ALREADY_EXISTS"];
             answer.as_ref().is_ok_and(|answer| answer.starts_with("OK") || is_done.contains(&answer.as_str()))
         });
-        match has_succeeded.await {
-            true => Ok(()),
-            false => Err(Failure::failed(format!("{request:?} fails at the stage {:?}", self.stage)).why(answer?)),
+        if has_succeeded.await {
+            Ok(())
+        } else {
+            Err(Failure::failed(format!("{request:?} fails at the stage {:?}", self.stage)).why(answer?))
         }
     }
 

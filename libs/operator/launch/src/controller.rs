@@ -159,17 +159,18 @@ impl ControllerLaunch<'_> {
     /// The name and the text of the controller's Log4j file. Unlike Kafka's sample, it keeps at most 550 MB of logs,
     /// not counting the log of allowed operations.
     pub fn render_logging(&self) -> (&'static str, String) {
-        let (name, general, authorizer) = match self.has_log4j_2 {
-            true => (
+        let (name, general, authorizer) = if self.has_log4j_2 {
+            (
                 "log4j2.properties",
                 include_str!("controller/log4j2.properties"),
                 include_str!("controller/authorizer.log4j2.properties"),
-            ),
-            false => (
+            )
+        } else {
+            (
                 "log4j.properties",
                 include_str!("controller/log4j.properties"),
                 include_str!("controller/authorizer.log4j.properties"),
-            ),
+            )
         };
         let mut text = general.to_owned();
         if self.logs_allowed_operations {

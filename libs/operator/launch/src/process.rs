@@ -175,9 +175,10 @@ impl JavaProcess {
 
     /// Makes a path from the command line absolute, and pins it to the release.
     pub fn resolve(&self, path: &str) -> String {
-        match path.starts_with('/') {
-            true => self.pin_to_release(path),
-            false => self.pin_to_release(&format!("{}/{}", self.context.directory, path.trim_start_matches("./"))),
+        if path.starts_with('/') {
+            self.pin_to_release(path)
+        } else {
+            self.pin_to_release(&format!("{}/{}", self.context.directory, path.trim_start_matches("./")))
         }
     }
 }

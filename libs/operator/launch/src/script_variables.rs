@@ -211,9 +211,12 @@ pub(crate) fn derive_variables(
 /// The variables that the service sets, although the process does not run with those values.
 pub(crate) fn list_overruled<'a>(process: &JavaProcess, supplied: &'a ProcessContext) -> Vec<&'a str> {
     let options = process.options();
-    let is_overruled = |name: &str, value: &str| match OPTION_VARIABLES.contains(&name) {
-        true => value.split_whitespace().any(|option| !options.contains(&option)),
-        false => !["PATH", "LANG", "JAVA_HOME"].contains(&name) && !process.context.variable(name).contains(value),
+    let is_overruled = |name: &str, value: &str| {
+        if OPTION_VARIABLES.contains(&name) {
+            value.split_whitespace().any(|option| !options.contains(&option))
+        } else {
+            !["PATH", "LANG", "JAVA_HOME"].contains(&name) && !process.context.variable(name).contains(value)
+        }
     };
     let overruled = supplied.environment.iter().filter(|(name, value)| is_carried(name) && is_overruled(name, value));
     overruled.map(|(name, _)| name.as_str()).collect()

@@ -27,9 +27,12 @@ pub(crate) fn replace_loopback(connect: &str, host: &str) -> Option<String> {
     if is_loopback_address(host) || !connect.servers().iter().any(|server| is_loopback_address(&server.host)) {
         return None;
     }
-    let rename = |server: &ServerAddress| match is_loopback_address(&server.host) {
-        true => ServerAddress { host: host.to_owned(), port: server.port },
-        false => server.clone(),
+    let rename = |server: &ServerAddress| {
+        if is_loopback_address(&server.host) {
+            ServerAddress { host: host.to_owned(), port: server.port }
+        } else {
+            server.clone()
+        }
     };
     Some(format_connect_string(connect.servers().iter().map(rename), connect.chroot()))
 }

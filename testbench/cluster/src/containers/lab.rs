@@ -84,9 +84,10 @@ impl<'a> ContainerLab<'a> {
     /// Repeats a line until it succeeds.
     pub async fn wait_for(&self, line: &str) -> Result<(), Failure> {
         let line = format!("{{ {line}; }} || {{ sleep 2; false; }}");
-        match holds_within(STEP_MAX, async || self.attempt(&line).await.is_ok_and(|output| output.succeeded())).await {
-            true => Ok(()),
-            false => self.require(&line).await.map(drop),
+        if holds_within(STEP_MAX, async || self.attempt(&line).await.is_ok_and(|output| output.succeeded())).await {
+            Ok(())
+        } else {
+            self.require(&line).await.map(drop)
         }
     }
 

@@ -110,9 +110,12 @@ impl TestCluster<'_> {
 
     /// Accepts a finding such as `OLD_CLIENTS:Fetch` in `zk2kraft.toml`.
     pub fn accept(&self, code: &str) -> Result<(), Failure> {
-        let edit = |text: &str| match text.contains("accept = [") {
-            true => text.replace("accept = [", &format!("accept = [\"{code}\", ")),
-            false => format!("accept = [\"{code}\"]\n{text}"),
+        let edit = |text: &str| {
+            if text.contains("accept = [") {
+                text.replace("accept = [", &format!("accept = [\"{code}\", "))
+            } else {
+                format!("accept = [\"{code}\"]\n{text}")
+            }
         };
         self.rewrite_file(edit).map(drop)
     }

@@ -189,9 +189,10 @@ impl SimCluster {
             return Ok(Err(refusal));
         }
         let changed = PartitionDecision { isr, ..state.clone() };
-        match self.write(own, vec![set_state(place, &changed, own.epoch.0)]) {
-            true => Ok(Ok(PartitionDecision { partition_epoch: partition_epoch + 1, ..changed })),
-            false => Err(KafkaError::NotController),
+        if self.write(own, vec![set_state(place, &changed, own.epoch.0)]) {
+            Ok(Ok(PartitionDecision { partition_epoch: partition_epoch + 1, ..changed }))
+        } else {
+            Err(KafkaError::NotController)
         }
     }
 
@@ -209,9 +210,10 @@ impl SimCluster {
     pub(super) fn allocate_producer_ids(&mut self, at: i32, from: (i32, i64)) -> Result<Range<i64>, KafkaError> {
         let start = self.read_znodes().next_producer_id;
         let block = start..start + BLOCK;
-        match self.write(self.asked(at, from)?, vec![ZkOp::set_data(PRODUCER_IDS, block_json(from.0, &block), None)]) {
-            true => Ok(block),
-            false => Err(KafkaError::NotController),
+        if self.write(self.asked(at, from)?, vec![ZkOp::set_data(PRODUCER_IDS, block_json(from.0, &block), None)]) {
+            Ok(block)
+        } else {
+            Err(KafkaError::NotController)
         }
     }
 }

@@ -176,10 +176,11 @@ fn update_metadata(run: &mut BrokerRun, request: UpdateMetadataRequest) -> Updat
         run.metadata.eligible = request.live_brokers.iter().map(|broker| (broker.id.0, -1)).collect();
         for topic in &request.topic_states {
             let name: &StrBytes = &topic.topic_name;
-            match topic.partition_states.iter().all(|partition| partition.leader.0 == DURING_DELETE) {
-                true => run.metadata.topic_ids.remove(name.as_str()),
-                false => run.metadata.topic_ids.insert(name.as_str().into(), topic.topic_id),
-            };
+            if topic.partition_states.iter().all(|partition| partition.leader.0 == DURING_DELETE) {
+                run.metadata.topic_ids.remove(name.as_str());
+            } else {
+                run.metadata.topic_ids.insert(name.as_str().into(), topic.topic_id);
+            }
         }
     }
     UpdateMetadataResponse::default().with_error_code(code(&accepted))

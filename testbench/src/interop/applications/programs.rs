@@ -92,12 +92,10 @@ impl RunningApplication {
 
     /// Lets it run to its end, and returns its output.
     pub(super) async fn finish(mut self) -> Result<String, Failure> {
-        match self.process.wait().await.map_err(Failure::from_error)?.success() {
-            true => Ok(self.read_output()),
-            false => {
-                Err(Failure::failed(format!("{} shows a failure", self.output.display()))
-                    .why(tail(&self.read_output(), 5)))
-            }
+        if self.process.wait().await.map_err(Failure::from_error)?.success() {
+            Ok(self.read_output())
+        } else {
+            Err(Failure::failed(format!("{} shows a failure", self.output.display())).why(tail(&self.read_output(), 5)))
         }
     }
 }

@@ -232,14 +232,12 @@ async fn require_blockers(file: &Path, controllers: &Path, expected: &[&str]) ->
     let object = run_check(file, controllers).await?;
     let blockers =
         object["findings"].as_array().into_iter().flatten().filter(|finding| finding["severity"] == "blocker");
-    match object["blockers"] == expected.len()
+    if object["blockers"] == expected.len()
         && blockers.map(|finding| finding["code"].as_str()).eq(expected.iter().map(|code| Some(*code)))
     {
-        true => Ok(()),
-        false => {
-            Err(Failure::failed(format!("`check` should have found these blockers: {expected:?}"))
-                .why(object.to_string()))
-        }
+        Ok(())
+    } else {
+        Err(Failure::failed(format!("`check` should have found these blockers: {expected:?}")).why(object.to_string()))
     }
 }
 

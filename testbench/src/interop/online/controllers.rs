@@ -52,16 +52,18 @@ impl OnlineMigration<'_> {
 
     pub(super) async fn wait_for_dual_write(&self) -> Result<(), Failure> {
         let controllers = &self.cluster.controllers;
-        let is_dual_writing = async || match controllers.has_ours() {
-            true => self.cluster.is_dual_writing().await,
-            false => {
+        let is_dual_writing = async || {
+            if controllers.has_ours() {
+                self.cluster.is_dual_writing().await
+            } else {
                 let leader = self.find_leader().await.ok().flatten();
                 leader.and_then(|id| controllers.read_kafkas_log(id)).is_some_and(|log| is_in_dual_write(&log))
             }
         };
-        match holds_within(DUAL_WRITE_WITHIN, is_dual_writing).await {
-            true => Ok(()),
-            false => Err(Failure::failed("the controllers have not come to dual write")),
+        if holds_within(DUAL_WRITE_WITHIN, is_dual_writing).await {
+            Ok(())
+        } else {
+            Err(Failure::failed("the controllers have not come to dual write"))
         }
     }
 

@@ -37,9 +37,10 @@ impl<'a> OnlineMigration<'a> {
     /// Returns the command as soon as it has announced `moment`.
     async fn migrate_until_announced(&self, flags: &str, moment: &str) -> Result<RunningCommand<'a>, Failure> {
         let mut command = self.cluster.spawn(&format!("{MIGRATE} {flags}"))?;
-        match self.cluster.serve_until(&mut command, Some(moment)).await? {
-            true => Ok(command),
-            false => Err(Failure::failed("`migrate` has ended early").why(command.finish().await?.to_string())),
+        if self.cluster.serve_until(&mut command, Some(moment)).await? {
+            Ok(command)
+        } else {
+            Err(Failure::failed("`migrate` has ended early").why(command.finish().await?.to_string()))
         }
     }
 

@@ -103,9 +103,10 @@ impl OnlineMigration<'_> {
     /// A broker can't be started while ZooKeeper has its earlier session.
     async fn wait_for_session_end(&self, id: usize) -> Result<(), Failure> {
         let znode = self.cluster.brokers[id].znode();
-        match holds_within(SESSION_ENDS_WITHIN, async || self.cluster.zookeeper.lacks(&znode).await).await {
-            true => Ok(()),
-            false => Err(Failure::failed(format!("broker {id} is down, and stays in /brokers/ids"))),
+        if holds_within(SESSION_ENDS_WITHIN, async || self.cluster.zookeeper.lacks(&znode).await).await {
+            Ok(())
+        } else {
+            Err(Failure::failed(format!("broker {id} is down, and stays in /brokers/ids")))
         }
     }
 
@@ -173,9 +174,10 @@ impl OnlineMigration<'_> {
                 })
             };
             let changes = async {
-                match self.options.few_changes {
-                    true => self.changes.make_few(phase).await,
-                    false => self.changes.make(phase, self.last).await,
+                if self.options.few_changes {
+                    self.changes.make_few(phase).await
+                } else {
+                    self.changes.make(phase, self.last).await
                 }
             };
             let (ChangeResults { made, broken }, tests) = tokio::try_join!(changes, tests)?;

@@ -100,9 +100,10 @@ async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure>
         sleep(OUTPUT_INTERVAL).await;
     }
     let output = migrate.finish().await?;
-    match output.succeeded() && moments.len() == 3 * site.brokers().count() + 1 {
-        true => Ok(moments),
-        false => Err(Failure::failed("`migrate` has not taken each broker across").why(output.to_string())),
+    if output.succeeded() && moments.len() == 3 * site.brokers().count() + 1 {
+        Ok(moments)
+    } else {
+        Err(Failure::failed("`migrate` has not taken each broker across").why(output.to_string()))
     }
 }
 

@@ -109,9 +109,10 @@ pub fn registration(
     };
     let newest = MetadataVersion::V3_9_IV0.level();
     // A ZooKeeper-mode broker only supports its `inter.broker.protocol.version`.
-    let features = match migrates {
-        true => vec![feature("metadata.version", newest, newest)],
-        false => vec![feature("metadata.version", 1, newest), feature("kraft.version", 0, 1)],
+    let features = if migrates {
+        vec![feature("metadata.version", newest, newest)]
+    } else {
+        vec![feature("metadata.version", 1, newest), feature("kraft.version", 0, 1)]
     };
     BrokerRegistrationRequest::default()
         .with_broker_id(id)
@@ -203,10 +204,14 @@ impl QuorumClient {
     async fn keep_beating(self, epoch: i64) {
         loop {
             sleep(HEARTBEAT_EVERY).await;
-            match self.send_heartbeat(epoch).await {
-                _ if self.migrates => {}
-                true => self.broker.world.note_following(self.broker.id, epoch),
-                false => self.broker.world.note_leaving(self.broker.id),
+            let is_following = self.send_heartbeat(epoch).await;
+            if self.migrates {
+                continue;
+            }
+            if is_following {
+                self.broker.world.note_following(self.broker.id, epoch);
+            } else {
+                self.broker.world.note_leaving(self.broker.id);
             }
         }
     }

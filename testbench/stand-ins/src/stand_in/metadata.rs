@@ -155,10 +155,11 @@ pub(super) fn updated(mut topics: CachedTopics, request: &UpdateMetadataRequest)
                 None => topic.partitions.remove(&number),
             };
         }
-        match topic.partitions.is_empty() {
-            true => topics.remove(&told.topic_name),
-            false => topics.insert(told.topic_name.clone(), Arc::new(topic)),
-        };
+        if topic.partitions.is_empty() {
+            topics.remove(&told.topic_name);
+        } else {
+            topics.insert(told.topic_name.clone(), Arc::new(topic));
+        }
     }
     topics
 }

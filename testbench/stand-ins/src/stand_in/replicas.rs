@@ -70,10 +70,11 @@ impl LocalReplicas {
     fn take(&mut self, place: ReplicaKey, replica: LocalReplica) {
         let CachedPartition { leader, isr, replicas, .. } = &replica.now;
         let may_join = |id: &BrokerId| !isr.contains(id) && !replica.behind.contains(id);
-        match *leader == self.own && replicas.iter().any(may_join) {
-            true => self.short.insert(place.clone(), replicas.iter().copied().filter(may_join).collect()),
-            false => self.short.remove(&place),
-        };
+        if *leader == self.own && replicas.iter().any(may_join) {
+            self.short.insert(place.clone(), replicas.iter().copied().filter(may_join).collect());
+        } else {
+            self.short.remove(&place);
+        }
         self.all.insert(place, replica);
     }
 
@@ -85,9 +86,12 @@ impl LocalReplicas {
             let errors = topic.partition_states.iter().map(|told| {
                 let place = (topic.topic_name.clone(), told.partition_index);
                 let known = self.all.get(&place);
-                let is_over = |known: &LocalReplica| match request.is_k_raft_controller {
-                    true => known.now.leader_epoch > told.leader_epoch,
-                    false => known.now.leader_epoch >= told.leader_epoch,
+                let is_over = |known: &LocalReplica| {
+                    if request.is_k_raft_controller {
+                        known.now.leader_epoch > told.leader_epoch
+                    } else {
+                        known.now.leader_epoch >= told.leader_epoch
+                    }
                 };
                 let error = match known {
                     Some(known) if known.topic_id != topic.topic_id => Some(KafkaError::InconsistentTopicId),

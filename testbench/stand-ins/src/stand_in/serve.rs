@@ -50,10 +50,7 @@ async fn converse(broker: &Arc<StandInBroker>, mut stream: TcpStream) -> io::Res
     loop {
         let length = usize::try_from(stream.read_i32().await?).map_err(io::Error::other)?;
         let is_large = length > LARGE;
-        let turn = match is_large {
-            true => broker.world.large.acquire().await.ok(),
-            false => None,
-        };
+        let turn = if is_large { broker.world.large.acquire().await.ok() } else { None };
         let mut frame = vec![0; length];
         stream.read_exact(&mut frame).await?;
         let asked = RequestFrame::read(frame.into()).map_err(io::Error::other)?;
@@ -68,12 +65,11 @@ async fn converse(broker: &Arc<StandInBroker>, mut stream: TcpStream) -> io::Res
             _ => {}
         }
         let tells = [ApiKey::UpdateMetadata, ApiKey::LeaderAndIsr, ApiKey::StopReplica].contains(&asked.api);
-        let answer = match is_large {
-            true => {
-                let broker = Arc::clone(broker);
-                tokio::task::spawn_blocking(move || asked.answer_for(&broker)).await.map_err(io::Error::other)?
-            }
-            false => asked.answer_for(broker),
+        let answer = if is_large {
+            let broker = Arc::clone(broker);
+            tokio::task::spawn_blocking(move || asked.answer_for(&broker)).await.map_err(io::Error::other)?
+        } else {
+            asked.answer_for(broker)
         };
         drop(turn);
         if tells {

@@ -36,11 +36,12 @@ pub fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: &Path) 
         .args([&classes, &source_folder])
         .output()
         .map_err(unwritten)?;
-    match compiled.status.success() {
-        true => Ok(classes),
-        false => Err(Failure::failed(format!(
+    if compiled.status.success() {
+        Ok(classes)
+    } else {
+        Err(Failure::failed(format!(
             "our classes don't compile: {}",
             tail(&String::from_utf8_lossy(&compiled.stderr), TAIL_LINES)
-        ))),
+        )))
     }
 }

@@ -53,9 +53,8 @@ impl ToolInvocation {
 
 /// Formats settings for the configs tool. Brackets separate their commas and equals signs from the tool's own.
 fn settings<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let setting = |(key, value): (&str, &str)| match value.contains([',', '=']) {
-        true => format!("{key}=[{value}]"),
-        false => format!("{key}={value}"),
+    let setting = |(key, value): (&str, &str)| {
+        if value.contains([',', '=']) { format!("{key}=[{value}]") } else { format!("{key}={value}") }
     };
     pairs.into_iter().map(setting).collect::<Vec<_>>().join(",")
 }
@@ -130,9 +129,10 @@ impl ToolAddresses {
     }
 
     fn configs(&self) -> ToolInvocation {
-        let configs = match over_zookeeper(self.release) {
-            true => call(KafkaProgram::Configs, ["--zookeeper", &self.zookeeper]),
-            false => self.at_brokers(KafkaProgram::Configs),
+        let configs = if over_zookeeper(self.release) {
+            call(KafkaProgram::Configs, ["--zookeeper", &self.zookeeper])
+        } else {
+            self.at_brokers(KafkaProgram::Configs)
         };
         configs.and(["--alter"])
     }
@@ -164,9 +164,10 @@ impl ToolAddresses {
     }
 
     pub(super) fn reassign(&self, plan: &Path, throttle: u64) -> ToolInvocation {
-        let at = match over_zookeeper(self.release) {
-            true => call(KafkaProgram::Reassign, ["--zookeeper", &self.zookeeper]),
-            false => self.at_brokers(KafkaProgram::Reassign),
+        let at = if over_zookeeper(self.release) {
+            call(KafkaProgram::Reassign, ["--zookeeper", &self.zookeeper])
+        } else {
+            self.at_brokers(KafkaProgram::Reassign)
         };
         let throttle = throttle.to_string();
         at.and(["--execute", "--throttle", &throttle, "--reassignment-json-file"]).and([plan.display().to_string()])
@@ -193,9 +194,10 @@ impl ToolAddresses {
             ]),
             Some(id) => {
                 let id_text = id.to_string();
-                let at = match present.contains(&id) {
-                    true => self.at_brokers(KafkaProgram::Configs),
-                    false => call(KafkaProgram::Configs, ["--zookeeper", &self.zookeeper]),
+                let at = if present.contains(&id) {
+                    self.at_brokers(KafkaProgram::Configs)
+                } else {
+                    call(KafkaProgram::Configs, ["--zookeeper", &self.zookeeper])
                 };
                 // The tool itself encrypts the passwords that it writes to ZooKeeper. Here it uses another algorithm
                 // than the brokers.

@@ -54,14 +54,18 @@ impl Collector for MetricCollector {
         {
             let kind = if *is_counter { MetricType::Counter } else { MetricType::Gauge };
             let mut metric = encoder.encode_descriptor(name, help, None, kind)?;
-            let encode = |metric: &mut MetricEncoder<'_>, value: &f64| match is_counter {
-                true => metric.encode_counter::<NoLabelSet, _, f64>(value, None),
-                false => metric.encode_gauge(value),
+            let encode = |metric: &mut MetricEncoder<'_>, value: &f64| {
+                if *is_counter {
+                    metric.encode_counter::<NoLabelSet, _, f64>(value, None)
+                } else {
+                    metric.encode_gauge(value)
+                }
             };
             for (labels, value) in values {
-                match labels.is_empty() {
-                    true => encode(&mut metric, value)?,
-                    false => encode(&mut metric.encode_family(labels)?, value)?,
+                if labels.is_empty() {
+                    encode(&mut metric, value)?;
+                } else {
+                    encode(&mut metric.encode_family(labels)?, value)?;
                 }
             }
         }

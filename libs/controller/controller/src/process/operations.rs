@@ -41,9 +41,12 @@ impl Controller {
     pub async fn change(&self, change: &MetadataChange) -> Result<ChangeReport, Failure> {
         wait_until_active(&*self.log).await?;
         changes::check_ready(self.log.as_ref()).await?;
-        let live_brokers = |image: &MetadataImage| match self.rules.serves {
-            true => live_zk_mode_brokers(&self.handle, image),
-            false => self.watch().borrow().brokers.keys().copied().collect(),
+        let live_brokers = |image: &MetadataImage| {
+            if self.rules.serves {
+                live_zk_mode_brokers(&self.handle, image)
+            } else {
+                self.watch().borrow().brokers.keys().copied().collect()
+            }
         };
         changes::apply_change(&self.writer, &self.rules, live_brokers, change).await
     }

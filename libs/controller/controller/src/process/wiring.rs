@@ -220,9 +220,10 @@ impl ControllerBuilder {
 
     fn oldest_release(&self) -> OldestRelease {
         let log = Arc::clone(&self.log);
-        match self.takes_over() {
-            true => OldestRelease::new(move || StoredOrder::oldest_release(&*log)),
-            false => OldestRelease::default(),
+        if self.takes_over() {
+            OldestRelease::new(move || StoredOrder::oldest_release(&*log))
+        } else {
+            OldestRelease::default()
         }
     }
 

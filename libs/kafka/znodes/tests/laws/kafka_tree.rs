@@ -116,11 +116,12 @@ impl KafkaTree<'_> {
             ("partitions", replicas),
         ];
         for (key, map) in [("adding_replicas", adding), ("removing_replicas", removing)] {
-            match map.contains('[') {
-                false if choices.yes() => {}
-                false if choices.yes() => keys.push((key, "null".to_owned())),
-                _ => keys.push((key, map)),
+            let is_empty = !map.contains('[');
+            if is_empty && choices.yes() {
+                continue;
             }
+            let value = if is_empty && choices.yes() { "null".to_owned() } else { map };
+            keys.push((key, value));
         }
         let data = node(choices, &keys);
         self.put(&format!("/brokers/topics/{name}"), Some(data), 3);
@@ -170,9 +171,10 @@ impl KafkaTree<'_> {
             };
             let texts = entries.0.iter().map(|(key, value)| {
                 // Another path, so that the salt differs from the projection's.
-                let text = match is_password_key(key) {
-                    true => password::encode(value, "elsewhere", key, self.secret),
-                    false => value.clone(),
+                let text = if is_password_key(key) {
+                    password::encode(value, "elsewhere", key, self.secret)
+                } else {
+                    value.clone()
                 };
                 (key.clone(), text)
             });

@@ -105,12 +105,13 @@ impl<'a> BrokerPlace<'a> {
     fn explain_lost_drop_in(&self, is_migrating: bool) -> Failure {
         let host = &self.machine.host;
         let starter = locate_starter(self.file, self.id);
-        let step = match is_migrating {
-            true => format!(
+        let step = if is_migrating {
+            format!(
                 "if the broker runs on ZooKeeper again, run `zk2kraft migrate`. Otherwise put it back there with `install -D -m 600 {}/{DROP_IN} {starter}`",
                 locate_copies(self.file, self.id)
-            ),
-            false => format!("put it back from installation/{host} in this folder"),
+            )
+        } else {
+            format!("put it back from installation/{host} in this folder")
         };
         Failure::blocked(format!(
             "the next start of broker {} would not be in KRaft mode, because {host}:{starter} is missing or overridden",

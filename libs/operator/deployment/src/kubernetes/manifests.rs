@@ -70,11 +70,15 @@ impl StatefulSetSection {
     }
 
     pub(super) fn classify(&self, template: &Value) -> PodLaunch {
+        let has_our_files = list(&template["spec"]["volumes"]).any(|volume| volume["name"] == FILES_VOLUME);
+        if !has_our_files {
+            return PodLaunch::Own;
+        }
         let container = self.find_container(&template["spec"]);
-        match list(&template["spec"]["volumes"]).any(|volume| volume["name"] == FILES_VOLUME) {
-            false => PodLaunch::Own,
-            true if container["image"] == *self.image && container["command"] == render_command() => PodLaunch::Kraft,
-            true => PodLaunch::Mixed,
+        if container["image"] == *self.image && container["command"] == render_command() {
+            PodLaunch::Kraft
+        } else {
+            PodLaunch::Mixed
         }
     }
 
