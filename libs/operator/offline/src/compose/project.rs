@@ -1,6 +1,7 @@
 //! The files of the brokers' compose project, and the calls of `docker compose` with them.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use deployment::machine::RemoteMachine;
@@ -36,7 +37,7 @@ pub(super) async fn read_variable(name: &str) -> Option<String> {
         // This command fails with older releases of compose, and with any release that finds no compose file.
         Err(_) => match std::env::var(name) {
             Ok(value) => return Some(value),
-            Err(_) => std::fs::read_to_string(".env").ok()?,
+            Err(_) => fs::read_to_string(".env").ok()?,
         },
     };
     let value = variables.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='))?;
@@ -68,16 +69,19 @@ impl ComposeProject {
     pub(super) async fn find(service: &str) -> Result<Self, Failure> {
         let started = list_started_files(service).await?;
         let usual_file = USUAL_FILES.into_iter().find(|file| Path::new(file).exists());
-        let read_without_flag = read_variable("COMPOSE_FILE").await.or(usual_file.map(str::to_owned));
-        Ok(Self::of(started, &read_without_flag.unwrap_or_default()))
+        let default_files = read_variable("COMPOSE_FILE").await.or(usual_file.map(str::to_owned));
+        let resolve = |file: &str| fs::canonicalize(file).unwrap_or_else(|_| PathBuf::from(file));
+        Ok(Self::of(started, &default_files.unwrap_or_default(), resolve))
     }
 
     /// The project that was started from the files `started`. It needs no `--file` if compose finds all of them by
-    /// itself. `read_without_flag` lists the files that compose finds, in the format of `COMPOSE_FILE`.
-    fn of(mut started: Vec<String>, read_without_flag: &str) -> Self {
+    /// itself. `default_files` lists the files that compose finds, in the format of `COMPOSE_FILE`. `resolve` returns a
+    /// file's full path, because files in different folders often have the same name.
+    fn of(mut started: Vec<String>, default_files: &str, resolve: impl Fn(&str) -> PathBuf) -> Self {
         started.retain(|file| file != USUAL_OVERRIDE && file != NAMED_OVERRIDE);
-        let names = Vec::from_iter(read_without_flag.split([':', ',', ';']).map(|file| Path::new(file).file_name()));
-        if started.iter().all(|file| names.contains(&Path::new(file).file_name())) {
+        // The separator is a colon, unless `COMPOSE_PATH_SEPARATOR` chooses another.
+        let default_paths = Vec::from_iter(default_files.split([':', ',', ';']).map(&resolve));
+        if started.iter().all(|file| default_paths.contains(&resolve(file))) {
             return Self::default();
         }
         Self { files: started }
@@ -145,17 +149,24 @@ mod tests {
 
     #[test]
     fn files_are_named_only_if_compose_would_not_read_them_by_itself() {
-        for (started, read_without_flag, start) in [
+        for (started, default_files, start) in [
             ("compose.yaml compose.override.yaml", "compose.yaml", "docker compose"),
             ("a.yml stacks/b.yml", "./a.yml:stacks/b.yml:compose.override.yaml", "docker compose"),
             ("a.yml", "compose.yaml", "docker compose --file a.yml --file compose.kraft.yaml"),
+            ("a.yml", "/here/a.yml", "docker compose"),
+            (
+                "compose.yaml prod/compose.yaml",
+                "compose.yaml",
+                "docker compose --file compose.yaml --file prod/compose.yaml --file compose.kraft.yaml",
+            ),
             (
                 "a.yml b.yml compose.kraft.yaml",
                 "",
                 "docker compose --file a.yml --file b.yml --file compose.kraft.yaml",
             ),
         ] {
-            let project = ComposeProject::of(started.split(' ').map(str::to_owned).collect(), read_without_flag);
+            let started = started.split(' ').map(str::to_owned).collect();
+            let project = ComposeProject::of(started, default_files, |file| Path::new("/here").join(file));
             assert_eq!(&*project.with_override().render_command(), start);
         }
     }
