@@ -39,7 +39,7 @@ impl ControllerSurroundings<'_> {
         required.chain(spread).any(|rule| rule["topologyKey"] == key)
     }
 
-    /// Judges where the scheduler may put pods that don't exist yet.
+    /// Judges where the scheduler may put pods that are not on a node yet.
     fn judge_scheduling_rules(&self) -> Option<MachineFault> {
         if self.is_kept_apart(ZONE_KEY) {
             return None;
@@ -51,7 +51,7 @@ impl ControllerSurroundings<'_> {
         ))
     }
 
-    /// Judges where the existing pods run.
+    /// Judges where the pods run, once each is on a node.
     fn judge_placement(&self) -> Option<MachineFault> {
         let remedy = format!("the cluster stops if that fails. Move one of them, as in {GUIDE}");
         let names = BTreeSet::from_iter(self.pods.iter().map(|pod| text(&pod["spec"]["nodeName"])));
@@ -65,6 +65,10 @@ impl ControllerSurroundings<'_> {
         let zones = Vec::from_iter(nodes.iter().filter_map(|node| node["metadata"]["labels"][ZONE_KEY].as_str()));
         if BTreeSet::from_iter(&zones).len() < zones.len() {
             return Some(describe_exposure("two controllers share a zone", remedy));
+        }
+        if zones.len() < self.pods.len() {
+            let what = format!("whether two controllers share a zone, because a node lacks the label {ZONE_KEY}");
+            return Some(MachineFault::NotChecked(what));
         }
         None
     }
@@ -88,7 +92,12 @@ impl ControllerSurroundings<'_> {
     }
 
     pub(super) fn judge(&self) -> Vec<MachineFault> {
-        let placement = if self.pods.is_empty() { self.judge_scheduling_rules() } else { self.judge_placement() };
+        let has_pending_pod = self.pods.iter().any(|pod| text(&pod["spec"]["nodeName"]).is_empty());
+        let placement = if self.pods.is_empty() || has_pending_pod {
+            self.judge_scheduling_rules()
+        } else {
+            self.judge_placement()
+        };
         placement.into_iter().chain(self.judge_policies()).collect()
     }
 }
@@ -99,9 +108,14 @@ mod tests {
 
     use super::*;
 
+    /// Each place is a pod's node, which is empty while the pod is pending, and its zone, which is empty if it has none.
     fn judge(places: &[(&str, &str)], may_read_nodes: bool, selectors: &[Value]) -> String {
         let pods = Vec::from_iter(places.iter().map(|(node, _)| json!({"spec": {"nodeName": node}})));
-        let nodes = Vec::from_iter(places.iter().map(|(_, zone)| json!({"metadata": {"labels": {ZONE_KEY: zone}}})));
+        let mut nodes = Vec::new();
+        for (_, zone) in places {
+            let labels = if zone.is_empty() { json!({}) } else { json!({ZONE_KEY: zone}) };
+            nodes.push(json!({"metadata": {"labels": labels}}));
+        }
         let policies = Vec::from_iter(
             selectors.iter().map(|selector| json!({"spec": {"policyTypes": ["Ingress"], "podSelector": selector}})),
         );
@@ -125,5 +139,18 @@ mod tests {
         assert!(judge(&[("n1", "a"), ("n2", "a")], true, &[]).contains("share a zone"));
         assert!(judge(&[("n1", "a"), ("n1", "a")], false, &[]).contains("share a node"));
         assert!(judge(&[], true, &[]).contains("may come to share"));
+    }
+
+    #[test]
+    fn a_node_without_a_zone_is_reported_as_not_checked() {
+        assert!(judge(&[("n1", ""), ("n2", "")], true, &[]).contains("NotChecked"));
+        assert!(judge(&[("n1", "a"), ("n2", "")], true, &[]).contains("NotChecked"));
+        assert!(judge(&[("n1", "a"), ("n2", "a"), ("n3", "")], true, &[]).contains("share a zone"));
+    }
+
+    #[test]
+    fn pending_pods_are_judged_by_the_scheduling_rules() {
+        assert!(judge(&[("", ""), ("", "")], false, &[]).contains("may come to share"));
+        assert!(judge(&[("n1", "a"), ("", "")], true, &[]).contains("may come to share"));
     }
 }
