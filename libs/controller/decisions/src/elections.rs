@@ -316,6 +316,7 @@ pub fn allows_unclean(image: &MetadataImage, place: TopicPartition, unclean: boo
     };
     let configured = topic.and_then(read).or_else(|| read(ConfigResource::broker(None)));
     match configured {
+        // Kafka does not trim the value either (`ConfigurationControlManager.uncleanLeaderElectionEnabledForTopic`).
         Some(value) => value.eq_ignore_ascii_case("true"),
         None => unclean,
     }

@@ -60,7 +60,8 @@ impl ConfigFile {
         self.with_lines(&format!("{FIRST_LINE}{lines}{LAST_LINE}{}\n", compute_checksum(&lines)))
     }
 
-    /// The file without our migration settings, even if they were edited.
+    /// The file without our migration settings, even if they were edited. It is unchanged if one of the two comments
+    /// around them was deleted, because then they can't be told from the operator's own lines.
     pub fn cut_migration_block(&self) -> Self {
         let Some((before, rest)) = self.0.split_once(FIRST_LINE) else { return self.clone() };
         let Some((_, last_line)) = rest.split_once(LAST_LINE) else { return self.clone() };
