@@ -15,5 +15,5 @@ mod shared;
 
 pub use self::install::{ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
 pub use self::java::{JAVA_QUICK_START, find_default_java, find_java_17, find_java_for_zookeeper_mode};
-pub use self::maven::{MavenArtifact, class_path, maven_jars};
+pub use self::maven::{MavenArtifact, class_path, find_target_folder, maven_jars};
 pub use self::shared::{start_shared_server, start_shared_server_of, unique_path};

@@ -41,7 +41,7 @@ impl MavenArtifact {
 /// # Errors
 /// There is no Maven and it can't be installed, or it can't download; the message contains a remedy.
 pub fn maven_jars(name: &str, artifacts: &[MavenArtifact], say: &dyn Fn(&str)) -> Result<Vec<PathBuf>, ServerError> {
-    JarCache { folder: target_folder().join(name), pom: pom(name, artifacts) }.jars(|pom, jars| {
+    JarCache { folder: find_target_folder().join(name), pom: pom(name, artifacts) }.jars(|pom, jars| {
         ensure_maven(say)?;
         say(&format!("fetching {name} with Maven into {}", jars.display()));
         fetch(pom, jars).map_err(|reason| {
@@ -167,7 +167,7 @@ pub fn class_path(jars: &[PathBuf]) -> String {
 
 /// Cargo's target folder, which contains the running binary and is marked by cargo. For an installed binary the
 /// system's temporary folder is used.
-pub(super) fn target_folder() -> PathBuf {
+pub fn find_target_folder() -> PathBuf {
     let binary = std::env::current_exe().unwrap_or_default();
     let target = binary.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
     match target {

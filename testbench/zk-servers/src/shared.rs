@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tokio::sync::OnceCell;
 
 use super::install::ZooKeeperRelease;
-use super::maven::target_folder;
+use super::maven::find_target_folder;
 use super::server::{ServerError, ServerOptions, ZkServer};
 
 /// The prefix of the folders in which shared servers keep their data.
@@ -29,7 +29,7 @@ pub async fn start_shared_server() -> Result<&'static ZkServer, ServerError> {
 pub async fn start_shared_server_of(release: ZooKeeperRelease) -> Result<&'static ZkServer, ServerError> {
     static SERVERS: [OnceCell<ZkServer>; ZooKeeperRelease::ALL.len()] = [const { OnceCell::const_new() }; _];
     let start = || async {
-        let folder = Some(own_folder(&target_folder()).join(release.version()));
+        let folder = Some(own_folder(&find_target_folder()).join(release.version()));
         ZkServer::start(ServerOptions { release, folder, ..ServerOptions::default() }).await
     };
     SERVERS[release as usize].get_or_try_init(start).await

@@ -7,9 +7,9 @@ use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;
 use tokio::process::Command;
+use zk_servers::find_target_folder;
 
 use crate::command::ask_for_json;
-use crate::lab::find_target_folder;
 use crate::{CommandOutput, RunningCommand, STEP_MAX, ScenarioRun, holds_within};
 
 /// The image that brokers get.

@@ -13,6 +13,7 @@ use testbed::subprocess::RUN_MAX;
 use tokio::net::UnixStream;
 use tokio::process::Command;
 use tokio::time::timeout;
+use zk_servers::find_target_folder;
 
 /// The operator's machine, which has ZooKeeper too unless that runs beside the brokers.
 pub const DESK: &str = "zk1";
@@ -28,16 +29,6 @@ pub struct LabMachines {
 /// A folder with a Unix socket for each listener, because the machines' network is not connected to ours.
 #[derive(Debug)]
 pub(super) struct ForwardedNetwork(PathBuf);
-
-/// Cargo's target folder, which has this program and the downloaded jars.
-pub fn find_target_folder() -> PathBuf {
-    let program = std::env::current_exe().unwrap_or_default();
-    let target = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
-    match target {
-        Some(target) => target.to_path_buf(),
-        None => std::env::temp_dir(),
-    }
-}
 
 /// A call of the script.
 pub(super) fn lab_command(arguments: &[&str]) -> Command {

@@ -9,6 +9,6 @@ mod site;
 
 pub use self::broker::{LabBroker, OLD_FILE};
 pub use self::cluster::{BROKERS, ClusterLayout, MixedCluster, ORDERS, SharedCluster};
-pub use self::machines::{DESK, LabMachines, find_obstacle, find_target_folder};
+pub use self::machines::{DESK, LabMachines, find_obstacle};
 pub use self::outcome::FIND_KAFKA_CONTROLLER;
 pub use self::site::{FOLDER, RolloutSite, new_release};

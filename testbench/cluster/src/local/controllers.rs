@@ -267,10 +267,8 @@ impl TestControllers {
     /// Kills some of them, unless they have ended, and starts them again.
     pub fn restart(&self, is_chosen: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
         for id in self.ids().filter(|id| is_chosen(*id)) {
-            {
-                self.kill_one(id);
-                self.launch_by_hand(id, &[])
-            }?;
+            self.kill_one(id);
+            self.launch_by_hand(id, &[])?;
         }
         Ok(())
     }

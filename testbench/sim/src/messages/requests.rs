@@ -274,13 +274,13 @@ fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &A
             (partition.partition_index, partition.leader_epoch, partition.partition_epoch)
                 == (*number, state.leader_epoch, state.partition_epoch)
         });
+        if !is_awaited {
+            continue;
+        }
         let mut decided =
             answer.topics.iter().filter(|topic| topic.topic_id == state.topic_id).flat_map(|topic| &topic.partitions);
         let Some(decided) = decided.find(|partition| partition.partition_index == *number) else { continue };
         let Some(leadership) = &mut replica.leadership else { continue };
-        if !is_awaited {
-            continue;
-        }
         match KafkaError::of_code(decided.error_code) {
             None if decided.leader_epoch == state.leader_epoch => {
                 state.isr = decided.isr.iter().map(|id| id.0).collect();

@@ -162,7 +162,10 @@ impl fmt::Display for ChangeTally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.succeeded, self.succeeded + self.failures.values().sum::<usize>())?;
         for ((error, is_done), count) in &self.failures {
-            { write!(f, ", {count} times {error}{}", if *is_done { " although it was done" } else { "" }) }?;
+            write!(f, ", {count} times {error}")?;
+            if *is_done {
+                write!(f, " although it was done")?;
+            }
         }
         Ok(())
     }

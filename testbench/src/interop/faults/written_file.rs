@@ -169,7 +169,7 @@ pub(super) async fn run_with_tls(run: &ScenarioRun) -> Result<(), Failure> {
         preflight,
     );
     for host in HOSTS {
-        sign(&format!("secrets/{host}")).map(drop)?;
+        sign(&format!("secrets/{host}"))?;
     }
     cross(cluster, &[]).await
 }

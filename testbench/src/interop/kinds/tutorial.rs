@@ -4,11 +4,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use cluster::ScenarioRun;
-use cluster::lab::find_target_folder;
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;
+use zk_servers::find_target_folder;
 
 /// The program is installed already, and no server outlives a failure.
 const PROLOGUE: &str = r#"set -e

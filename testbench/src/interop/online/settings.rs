@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use stand_ins::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use testbed::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
-use testbed::kafka::{KafkaConnection, check_codes};
+use testbed::kafka::{KafkaConnection, check_code, check_codes};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -123,7 +123,7 @@ impl ChurnedSetting {
             Self::Quota(client) => {
                 let of = ComponentData::default().with_entity_type(text("client-id")).with_match(Some(text(client)));
                 let answer = broker.ask(&DescribeClientQuotasRequest::default().with_components(vec![of]), 1).await?;
-                check_codes([answer.error_code])?;
+                check_code(answer.error_code)?;
                 let values = answer.entries.iter().flatten().flat_map(|entry| &entry.values);
                 Ok(values.filter(|value| &*value.key == QUOTA).map(|value| value.value as u32).next())
             }
@@ -137,7 +137,7 @@ impl ChurnedSetting {
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
                 let answer = broker.ask(&request, 3).await?;
-                check_codes([answer.error_code])?;
+                check_code(answer.error_code)?;
                 Ok((!answer.resources.is_empty()).then_some(1))
             }
             Self::Config(topic) => {
