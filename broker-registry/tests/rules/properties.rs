@@ -76,8 +76,8 @@ proptest! {
         let state = if pre_migration { ZkMigrationState::PreMigration } else { ZkMigrationState::Migration };
         let version = if directories { MetadataVersion::V3_9_IV0 } else { MetadataVersion::V3_6_IV1 };
         let mut world = World::at(version, state);
-        for it in &happenings {
-            happens(&mut world, it);
+        for event in &happenings {
+            happens(&mut world, event);
         }
         world.settle();
         prop_assert_eq!(plan_registrations(&world.view()).changes, vec![]);
@@ -107,8 +107,8 @@ proptest! {
             .image
             .cluster()
             .brokers()
-            .filter(|(_, it)| !it.fenced)
-            .map(|(id, it)| (id.0, watched_czxid(it.incarnation_id).unwrap()))
+            .filter(|(_, registration)| !registration.fenced)
+            .map(|(id, registration)| (id.0, watched_czxid(registration.incarnation_id).unwrap()))
             .collect();
         prop_assert_eq!(unfenced, last);
     }
@@ -119,8 +119,8 @@ proptest! {
     fn epochs_of_a_broker_are_its_registrations_own(happenings in proptest::collection::vec(happening(), 0..40)) {
         let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
         let mut seen: BTreeMap<NodeId, (BrokerEpoch, IncarnationId)> = BTreeMap::new();
-        for it in happenings.iter().flat_map(|event| [event.clone(), LifeEvent::Writes]) {
-            happens(&mut world, &it);
+        for event in happenings.iter().flat_map(|event| [event.clone(), LifeEvent::Writes]) {
+            happens(&mut world, &event);
             for (id, now) in world.image.cluster().brokers() {
                 if let Some(czxid) = watched_czxid(now.incarnation_id) {
                     prop_assert_eq!(now.epoch, BrokerEpoch(czxid));

@@ -109,7 +109,9 @@ proptest! {
         let quorum = QuorumIdentity { cluster_id: "c".into(), log_id: "l".into() };
         let voters: BTreeSet<NodeId> = (0..CONTROLLERS).map(|at| NodeId(3000 + at as i32)).collect();
         let mut contenders: [Contender; CONTROLLERS] = Default::default();
-        let (mut elected, mut newest, mut last) = (0, KRaftLeaderEpoch(0), None);
+        let mut elected = 0;
+        let mut newest = KRaftLeaderEpoch(0);
+        let mut last = None;
         for event in events {
             match event {
                 Event::Elected(at) => {

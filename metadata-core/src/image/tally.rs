@@ -222,22 +222,26 @@ mod tests {
                 let key = TopicPartition { topic_id, partition: record.partition_id };
                 topics.set_partition(key, PartitionRegistration::from_record(&record).unwrap());
             }
-            let (tally, all) = (topics.tally(), || topics.all_partitions());
-            let brokers: BTreeSet<_> = all().flat_map(|(_, it)| it.replicas.iter().copied()).collect();
+            let tally = topics.tally();
+            let all = || topics.all_partitions();
+            let brokers: BTreeSet<_> = all().flat_map(|(_, partition)| partition.replicas.iter().copied()).collect();
             prop_assert!(tally.brokers().eq(brokers));
-            prop_assert!(tally.unsettled().eq(all().filter(|(_, it)| is_unsettled(it)).map(|(key, _)| key)));
-            prop_assert_eq!(tally.non_preferred_leader_count(), all().filter(|(_, it)| it.leader != Some(it.replicas[0])).count());
+            prop_assert!(tally.unsettled().eq(all().filter(|(_, partition)| is_unsettled(partition)).map(|(key, _)| key)));
+            let not_preferred = all().filter(|(_, partition)| partition.leader != Some(partition.replicas[0]));
+            prop_assert_eq!(tally.non_preferred_leader_count(), not_preferred.count());
             for n in 0..4_u8 {
-                let (id, size) = (NodeId(n.into()), usize::from(n));
-                prop_assert_eq!(tally.leader_count(id), all().filter(|(_, it)| it.leader == Some(id)).count());
-                let in_sync = all().filter(|(_, it)| it.leader.is_some() && it.isr.contains(&id));
+                let id = NodeId(n.into());
+                let size = usize::from(n);
+                let led = all().filter(|(_, partition)| partition.leader == Some(id));
+                prop_assert_eq!(tally.leader_count(id), led.count());
+                let in_sync = all().filter(|(_, partition)| partition.leader.is_some() && partition.isr.contains(&id));
                 prop_assert_eq!(tally.in_sync_count(id), in_sync.count());
-                let lost = all().filter(|(_, it)| it.lost_replicas().any(|lost| lost == id));
+                let lost = all().filter(|(_, partition)| partition.lost_replicas().any(|lost| lost == id));
                 prop_assert!(tally.lost_replicas(id).eq(lost.map(|(key, _)| key)));
-                let small = all().filter(|(_, it)| it.replicas.len() <= size).map(|(key, _)| key.topic_id);
+                let small = all().filter(|(_, partition)| partition.replicas.len() <= size).map(|(key, _)| key.topic_id);
                 prop_assert_eq!(tally.topics_with_replicas(size).collect::<BTreeSet<_>>(), small.collect::<BTreeSet<_>>());
             }
-            let sizes: BTreeSet<_> = all().map(|(key, it)| (it.replicas.len(), key.topic_id)).collect();
+            let sizes: BTreeSet<_> = all().map(|(key, partition)| (partition.replicas.len(), key.topic_id)).collect();
             prop_assert!(tally.topics_most_replicated_first().eq(sizes.into_iter().rev().map(|(_, topic)| topic)));
             let mut anew = PartitionTally::default();
             for (key, partition) in all() {

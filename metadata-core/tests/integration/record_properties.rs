@@ -245,7 +245,8 @@ proptest! {
 
     #[test]
     fn a_control_record_of_any_kind_comes_back(record in control_record()) {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut value = Vec::new();
         record.encode(&mut key, &mut value).unwrap();
         prop_assert_eq!(ControlRecord::decode(&key, &value).unwrap(), record);
         for end in 0..key.len() {

@@ -371,7 +371,10 @@ proptest! {
     fn the_meter_stays_small_and_never_says_too_little(
         steps in proptest::collection::vec((0..50i64, 0..400u64, 0..40i64), 1..3000),
     ) {
-        let (mut meter, mut log_end, mut at, mut now) = (LagMeter::default(), 0, 0, 0);
+        let mut meter = LagMeter::default();
+        let mut log_end = 0;
+        let mut at = 0;
+        let mut now = 0;
         let mut grown: Vec<(i64, u64)> = Vec::new();
         for (grows, passes, written) in steps {
             log_end += grows;

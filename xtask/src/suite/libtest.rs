@@ -122,6 +122,9 @@ test h::hangs ... ";
             ("g::lab", Passed),
         ];
         let printed = parse(stdout, &Failed("ignored".into()));
-        assert_eq!((printed.announced, printed.ended), (8, expected.map(|(name, it)| (name.to_owned(), it)).into()));
+        assert_eq!(
+            (printed.announced, printed.ended),
+            (8, expected.map(|(name, result)| (name.to_owned(), result)).into())
+        );
     }
 }

@@ -521,7 +521,8 @@ proptest! {
     fn any_batches_are_found_again(sizes in proptest::collection::vec((1usize..9, 0i32..2), 1..40)) {
         let dir = tempfile::tempdir().unwrap();
         let (mut log, _) = open(dir.path(), 0).unwrap();
-        let (mut epoch, mut expected) = (1, Vec::new());
+        let mut epoch = 1;
+        let mut expected = Vec::new();
         for (records, step) in sizes {
             epoch += step;
             let mut bytes = batch(0, 0, records);

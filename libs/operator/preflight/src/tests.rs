@@ -355,7 +355,7 @@ async fn a_broker_that_the_takeover_refuses_is_a_blocker_by_its_file_and_by_its_
         facts.brokers.settings = [(NodeId(0), settings.clone()), (NodeId(1), settings)].into();
         let live = check_all(&facts);
         let found: Vec<_> = group_findings(&live).into_iter().filter(|finding| finding.code == code).collect();
-        assert_matches!(&found[..], [it] if it.describe_subjects() == "broker 0, broker 1", "told once: {found:#?}");
+        assert_matches!(&found[..], [finding] if finding.describe_subjects() == "broker 0, broker 1", "told once: {found:#?}");
         facts.controllers.procedure = MigrationProcedure::MigrationMode;
         let matters = matches!(code, Code::SettingDiffers | Code::ZnodesOpen | Code::VendorFeature);
         assert_eq!(codes(&check_all(&facts)).contains(&code), matters, "{code:?} with migration settings");

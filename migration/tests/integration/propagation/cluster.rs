@@ -66,7 +66,7 @@ impl Cluster {
             assert!(registration.is_migrating_zk_broker, "broker {id} runs in KRaft mode");
             assert!(!registration.fenced, "broker {id} is fenced");
             brokers.get_mut(&id).expect("it runs").receive(&request);
-            if matches!(&request, BrokerRequest::LeaderAndIsr(it) if it.request_type == RequestType::Full) {
+            if matches!(&request, BrokerRequest::LeaderAndIsr(update) if update.request_type == RequestType::Full) {
                 told_everything.insert(id);
             }
             let ends = ends.entry(id).or_default();

@@ -243,7 +243,8 @@ proptest! {
             let mut changes = Changes::new(seed);
             let mut image = six_brokers();
             let mut claims = 1;
-            let (mut images, mut announced) = (vec![image.clone()], BTreeMap::new());
+            let mut images = vec![image.clone()];
+            let mut announced = BTreeMap::new();
             cluster.becomes(&image);
             for happening in happenings {
                 match happening {

@@ -118,7 +118,9 @@ proptest::proptest! {
         topic in "[aä*]{0,5}",
     ) {
         let kind = |is_prefix| if is_prefix { PatternType::Prefixed } else { PatternType::Literal };
-        let rules = named.iter().map(|(name, it)| (PermissionType::Allow, ANY_USER, "*", Operation::Read, kind(*it), &**name));
+        let rules = named.iter().map(|(name, is_prefix)| {
+            (PermissionType::Allow, ANY_USER, "*", Operation::Read, kind(*is_prefix), &**name)
+        });
         let image = with(&rules.collect::<Vec<_>>());
         let matches = |pattern: &&ResourcePattern| match PatternType::from_code(pattern.pattern_type) {
             Some(PatternType::Prefixed) => topic.starts_with(&*pattern.name),

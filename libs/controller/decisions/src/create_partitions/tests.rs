@@ -38,7 +38,10 @@ fn a_topic_grows_or_stays_as_it_is() {
         let after = then(&before, &decided.records);
         let total = if outcome.is_ok() { growth.total } else { 2 };
         assert_eq!(after.topics().partitions(TOPIC).count(), usize::try_from(total).unwrap());
-        assert!(after.topics().partitions(TOPIC).all(|(_, it)| it.replicas.len() == 2), "as many replicas as before");
+        assert!(
+            after.topics().partitions(TOPIC).all(|(_, partition)| partition.replicas.len() == 2),
+            "as many replicas as before"
+        );
     }
     let twice = create_partitions(&fitness, &[grow(3, None), grow(4, None)], &charge_nothing);
     assert!(twice.records.is_empty() && twice.answer.iter().all(Result::is_err));

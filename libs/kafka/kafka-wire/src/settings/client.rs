@@ -332,7 +332,7 @@ mod tests {
         assert!(!format!("{read:?}").contains("hunter2"));
 
         let plain = settings(&format!("sasl.mechanism=PLAIN\n{PLAIN}")).unwrap();
-        assert_matches!(plain, ClientSettings { sasl: Some(SaslSettings::Password(it)), tls: None, .. } if it.mechanism == SaslMechanism::Plain);
+        assert_matches!(plain, ClientSettings { sasl: Some(SaslSettings::Password(login)), tls: None, .. } if login.mechanism == SaslMechanism::Plain);
         let kerberos = settings(&format!("{KERBEROS}{SERVICE_NAME}=kafka")).unwrap();
         let login = KeytabLogin { principal: "a@B".into(), keytab: "/k".into(), krb5_conf: None };
         assert_eq!(kerberos.sasl, Some(SaslSettings::Kerberos { login, service: "kafka".into() }));

@@ -181,7 +181,7 @@ mod tests {
             ]);
             assert!(
                 found.is_some() == expected.is_some()
-                    && found.iter().zip(expected).all(|(it, words)| it.contains(words)),
+                    && found.iter().zip(expected).all(|(reason, words)| reason.contains(words)),
                 "{found:?}"
             );
         }

@@ -163,7 +163,7 @@ mod tests {
             assert_eq!((finding.code, &finding.subject), (Code::BrokerAbsent, &NodeId(4).into()));
             let steps = Vec::from_iter(finding.remedy.lines().skip(1));
             assert!(
-                steps.len() == words.len() && steps.iter().zip(words).all(|(it, word)| it.contains(word)),
+                steps.len() == words.len() && steps.iter().zip(words).all(|(step, word)| step.contains(word)),
                 "{steps:?}"
             );
         }

@@ -152,7 +152,10 @@ mod tests {
             let facts = facts_with(release);
             let found = [unsupported_releases(&facts), releases_to_follow(&facts)].concat();
             assert!(found.iter().map(|finding| finding.code).eq(expected.map(|row| row.0)), "{release}: {found:?}");
-            assert!(found.iter().zip(expected).all(|(it, (_, words))| it.remedy.contains(words)), "{found:?}");
+            assert!(
+                found.iter().zip(expected).all(|(finding, (_, words))| finding.remedy.contains(words)),
+                "{found:?}"
+            );
             let is_refused = check(CheckOccasion::Takeover, &facts).iter().any(|finding| found.contains(finding));
             assert_eq!(is_refused, release < V2_8, "{release}");
         }

@@ -132,7 +132,7 @@ fn a_broker_that_has_ended_after_the_steps_is_a_failure_and_not_the_same_task_ag
         run_shell(machine.root, "sh server stop broker");
         let setup = leave_to_operator(machine.setup);
         let outcome = try_kraft_mode(&*ServerPorts::of(&setup).brokers).await?;
-        assert_matches!(&outcome, SwitchOutcome::Failed(it) if it.what().contains("does not run"));
+        assert_matches!(&outcome, SwitchOutcome::Failed(failure) if failure.what().contains("does not run"));
         Ok(())
     };
     run_with(ChangerChoice::Operator, case).unwrap();
