@@ -85,8 +85,9 @@ fn build_nextest_command(args: &ProveArgs) -> Command {
 }
 
 /// The files that scenarios run, as git pathspecs. Documents are left out, because otherwise committing the results
-/// would make them stale. The folders of integration tests are left out too, because no scenario runs them.
-const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!.github :!xtask :!*/tests/*/*";
+/// would make them stale. The folders of integration tests are left out too, because no scenario runs them. Markdown
+/// files among the sources count, because the runbooks are compiled into the program.
+const TESTED_FILES: &str = ". :!docs :(exclude,glob)*.md :!*/README.md :!.ci :!.github :!xtask :!*/tests/*/*";
 
 /// The last commit that changed one of [`TESTED_FILES`].
 fn find_commit_of_code(checkout: &Path) -> anyhow::Result<String> {
@@ -120,6 +121,10 @@ mod on_files {
         let (refused, first) = commit("a.rs");
         assert!(refused.unwrap_err().contains("a.rs"));
         assert_eq!(commit("results.md"), (Ok(first.clone()), first.clone()));
-        assert_ne!(commit("b.sh").1, first);
+        std::fs::create_dir_all(checkout.join("library/src")).unwrap();
+        assert_eq!(commit("library/README.md").1, first);
+        let (_, second) = commit("library/src/runbook.md");
+        assert_ne!(second, first, "a runbook is part of the program");
+        assert_ne!(commit("b.sh").1, second);
     }
 }
