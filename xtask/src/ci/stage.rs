@@ -29,9 +29,9 @@ pub(super) enum StageResult {
 pub(super) enum StageLane {
     /// Stages that only compile, with the CPU time that the others leave.
     Compiler,
-    /// Two of these run at a time, the long ones first, so that both cores are busy to the end.
+    /// Two of these run at a time.
     Main,
-    /// Stages that run after all others.
+    /// Stages that run after all others, one at a time.
     End,
 }
 
@@ -72,7 +72,9 @@ impl CiStage {
     pub(super) fn lane(self) -> StageLane {
         match self {
             Self::Clippy | Self::Features | Self::Docs => StageLane::Compiler,
-            Self::Tree => StageLane::End,
+            // The rollout needs the machine to itself, because the program's own time limits apply to it. Beside the
+            // tests, Java starts so slowly that `check` takes a machine for overloaded, and refuses it.
+            Self::Rollout | Self::Tree => StageLane::End,
             _ => StageLane::Main,
         }
     }
@@ -84,7 +86,7 @@ impl CiStage {
     }
 
     fn needs_the_tests(self) -> bool {
-        self.lane() == StageLane::Main && !matches!(self, Self::Format | Self::Arrows | Self::Deny | Self::Shellcheck)
+        matches!(self, Self::Generated | Self::Tests | Self::Rollout)
     }
 
     /// What it checks, as shown in the help.

@@ -20,7 +20,7 @@ use crate::repository_root;
 /// servers.
 const THREADS: &str = "4";
 
-/// How many programs run in parallel, including the doc tests and a scenario. Two would leave a third of two cores idle.
+/// How many programs run in parallel, including the doc tests. Two would leave a third of two cores idle.
 const PROGRAMS_AT_ONCE: usize = 3;
 
 /// Which test programs are built.
@@ -127,7 +127,6 @@ impl TestSuite {
         choice: &str,
         search_time: Option<Duration>,
     ) -> anyhow::Result<SuiteReport> {
-        let _slot = self.program_slots.acquire().await?;
         let mut tests = Vec::new();
         for program in self.programs.iter().filter(|program| program.name == SCENARIOS) {
             let mut command = self.command(program, &[choice, "--ignored", "--color", "never"]);
