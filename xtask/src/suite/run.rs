@@ -98,12 +98,14 @@ impl TestSuite {
             fetched.context("the tests need a ZooKeeper and Kafka's jars, which can't be had")?;
         }
 
-        let runs = futures::stream::iter(&self.programs).map(|program| {
-            self.run_tests_of(self.command(program, &["--test-threads", THREADS]), &program.package, &program.name)
-        });
+        let (alone, together): (Vec<_>, Vec<_>) = self.programs.iter().partition(|program| must_run_alone(program));
+        let runs = futures::stream::iter(together).map(|program| self.run_tests_in(program));
         let runs = runs.buffer_unordered(PROGRAMS_AT_ONCE).try_concat();
         let (mut tests, doc_tests) = tokio::try_join!(runs, self.finish_doc_tests())?;
         tests.extend_from_slice(doc_tests);
+        for program in alone {
+            tests.extend(self.run_tests_in(program).await?);
+        }
         ensure!(
             !tests.is_empty(),
             "no test matches. If you have copied a name from a report, leave out its first two parts: the crate and the program"
@@ -149,6 +151,11 @@ impl TestSuite {
         command
     }
 
+    async fn run_tests_in(&self, program: &TestBinary) -> anyhow::Result<Vec<TestEntry>> {
+        let command = self.command(program, &["--test-threads", THREADS]);
+        self.run_tests_of(command, &program.package, &program.name).await
+    }
+
     async fn run_tests_of(&self, mut command: Command, package: &str, binary: &str) -> anyhow::Result<Vec<TestEntry>> {
         command.args(&self.options.filter);
         let _slot = self.program_slots.acquire().await?;
@@ -164,6 +171,12 @@ impl TestSuite {
         }
         Ok(tests)
     }
+}
+
+/// The unit tests of `deployment` run many shell scripts, each in a session of its own. Where Linux shares the CPU
+/// between sessions, they leave so little to the other tests that a ZooKeeper does not start in time.
+fn must_run_alone(program: &TestBinary) -> bool {
+    program.package == "deployment" && program.name == "lib"
 }
 
 fn cargo_test(options: &SuiteOptions) -> Command {

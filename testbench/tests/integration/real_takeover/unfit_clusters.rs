@@ -150,8 +150,8 @@ const ROWS: &[BlockerRow] = &[
     (Code::PluginTestFailed, Migration, &[Script(OWN_AUTHORIZER)], "in a smoke test"),
 ];
 
-/// How many clusters run at the same time. They spend most of the time waiting.
-const AT_ONCE: usize = 8;
+/// How many clusters run at the same time. Each runs many shell scripts, so more of them would starve the other tests.
+const AT_ONCE: usize = 3;
 
 /// How often a verb is run again if it is blocked for another reason.
 const REPEATS_MAX: usize = 2;
