@@ -173,10 +173,10 @@ impl TestSuite {
     }
 }
 
-/// The unit tests of `deployment` run many shell scripts, each in a session of its own. Where Linux shares the CPU
-/// between sessions, they leave so little to the other tests that a ZooKeeper does not start in time.
+/// These programs run many shell scripts, each in a session of its own. Where Linux shares the CPU between sessions,
+/// they leave so little to the other programs that a ZooKeeper does not start in time.
 fn must_run_alone(program: &TestBinary) -> bool {
-    program.package == "deployment" && program.name == "lib"
+    matches!((program.package.as_str(), program.name.as_str()), ("deployment", "lib") | ("testbench", "integration"))
 }
 
 fn cargo_test(options: &SuiteOptions) -> Command {
