@@ -65,8 +65,8 @@ impl TestSuite {
         let messages = read_output(build).await.context("the tests can't be built")?;
 
         let mut programs: Vec<_> = messages.lines().filter_map(parse_test_binary).collect();
-        // Start with the last folders, which are at the top of the dependency graph. Their tests start whole clusters,
-        // and should not run alone at the end.
+        // Start with the last folders, which are at the top of the dependency graph. Their tests take longest, and
+        // would leave a core idle if they began last.
         programs.sort_by(|a, b| (&b.folder, &b.name).cmp(&(&a.folder, &a.name)));
 
         let output_folder = target_folder().join("test-output");
@@ -99,12 +99,12 @@ impl TestSuite {
         }
 
         let (alone, together): (Vec<_>, Vec<_>) = self.programs.iter().partition(|program| must_run_alone(program));
-        let runs = futures::stream::iter(together).map(|program| self.run_tests_in(program));
+        let runs = futures::stream::iter(together).map(|program| self.run_test_binary(program));
         let runs = runs.buffer_unordered(PROGRAMS_AT_ONCE).try_concat();
         let (mut tests, doc_tests) = tokio::try_join!(runs, self.finish_doc_tests())?;
         tests.extend_from_slice(doc_tests);
         for program in alone {
-            tests.extend(self.run_tests_in(program).await?);
+            tests.extend(self.run_test_binary(program).await?);
         }
         ensure!(
             !tests.is_empty(),
@@ -151,7 +151,7 @@ impl TestSuite {
         command
     }
 
-    async fn run_tests_in(&self, program: &TestBinary) -> anyhow::Result<Vec<TestEntry>> {
+    async fn run_test_binary(&self, program: &TestBinary) -> anyhow::Result<Vec<TestEntry>> {
         let command = self.command(program, &["--test-threads", THREADS]);
         self.run_tests_of(command, &program.package, &program.name).await
     }
