@@ -184,7 +184,7 @@ codes! {
     ReleaseUnfit = "RELEASE_UNFIT", Blocker,
         "the new release is Kafka 4.2.0, whose transactions hang beside older brokers, and stop `read_committed` consumers. Take 4.2.1 or later";
     OldClients = "OLD_CLIENTS", Blocker,
-        "within the last day clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker; see docs/guides/kafka-4.md";
+        "since the brokers started, clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker. Accept it once you have upgraded them; see docs/guides/kafka-4.md";
     ClientUnsupported = "CLIENT_UNSUPPORTED", Blocker,
         "a client runs software that Kafka 4 was measured not to serve, with a login that its listener offers; see docs/reference/clients.md";
     ClientsUnknown = "CLIENTS_UNKNOWN", Blocker,
@@ -261,8 +261,6 @@ codes! {
         "a transaction in these partitions has been open for over a minute. If it hangs, `read_committed` consumers and compaction stop there, with or without the migration";
     ConfigRenamed = "CONFIG_RENAMED", Warning,
         "Kafka 4 ignores a config of a topic or broker, and has others in its place. They are set at the hand-over, so restarted brokers don't apply it until then";
-    OldClientsEarlier = "OLD_CLIENTS_EARLIER", Warning,
-        "clients have sent requests that Kafka 4 refuses, but not within the last day";
     ZookeeperTool = "ZOOKEEPER_TOOL", Warning,
         "Cruise Control, CMAK, Burrow or Strimzi's Topic Operator has a znode here, and may depend on this ZooKeeper";
     ReleaseFault = "RELEASE_FAULT", Warning,

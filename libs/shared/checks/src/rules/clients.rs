@@ -53,33 +53,18 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let period = describe_period(shortest_uptime);
     let subject = || FindingSubject::Other("the clients".to_owned());
 
-    let mut recent = list_refused(&counted, LastUse::WithinADay);
-    let earlier = list_refused(&counted, LastUse::Earlier);
-    let none_is_refused = recent.is_empty() && earlier.is_empty();
-    recent.retain(|(request, _)| !facts.accepted.covers(Code::OldClients, request));
-    let join = |all: &[(&str, String)]| String::from_iter(all.iter().map(|(_, line)| line.as_str()));
-
     let mut found = Vec::new();
-    if !recent.is_empty() {
-        let cause =
-            format!("Kafka 4 refuses these requests, which the brokers have counted for {period}:{}", join(&recent));
+    // Each request has a finding of its own, because it is accepted by its name.
+    for (request, lines) in list_refused(&counted) {
+        let cause = format!("Kafka 4 refuses these requests, which the brokers have counted for {period}:{lines}");
         let remedy = format!(
-            "upgrade these clients, or raise the version that they are set to; this ends a day after their last such request; {GO_TO_3_9}"
+            "upgrade these clients, or raise the version that they are set to. A broker keeps its counts until it is restarted, so accept \
+             this once you have found every sender, including jobs that run rarely, and the counts no longer grow; {GO_TO_3_9}"
         );
-        let requests = BTreeSet::from_iter(recent.iter().map(|(request, _)| request));
-        found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy).accepted_for(requests));
+        found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy).accepted_for([request]));
     }
 
-    if !earlier.is_empty() {
-        let cause = format!(
-            "Kafka 4 refuses these requests, although none of them was sent in the last day:{}",
-            join(&earlier)
-        );
-        let remedy = "make sure that these clients are gone, and don't only run less often".to_owned();
-        found.push(Finding::with_lines(Code::OldClientsEarlier, subject(), cause, remedy));
-    }
-
-    if none_is_refused {
+    if found.is_empty() {
         let cause = format!("the brokers have counted requests for {period}, and none that Kafka 4 refuses");
         found.push(Finding::new(
             Code::ClientsCounted,
@@ -151,45 +136,49 @@ fn list_request_counts(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &R
     machines.iter().filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
 
-/// When a broker last got a request of some version.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum LastUse {
-    WithinADay,
-    Earlier,
+/// What the brokers have counted of one version of a request.
+#[derive(Default)]
+struct VersionUse<'a> {
+    count: u64,
+    brokers: BTreeSet<NodeId>,
+    senders: BTreeSet<&'a str>,
+    is_recent: bool,
 }
 
-impl LastUse {
-    /// A rate of 0 counts as recent, because a broker reports that for the first seconds after the first request.
-    fn of_rate(rate: f64) -> Self {
-        if rate > 0.0 && rate < RATE_AFTER_A_DAY { Self::Earlier } else { Self::WithinADay }
+impl VersionUse<'_> {
+    fn describe(&self) -> String {
+        let place = match Vec::from_iter(&self.brokers).as_slice() {
+            [id] => format!("broker {id}"),
+            several => format!("{} brokers", several.len()),
+        };
+        let names = Vec::from_iter(self.senders.iter().copied()).join(", ");
+        let senders = if names.is_empty() { "software whose name is not known" } else { &names };
+        let age = if self.is_recent { "" } else { "; none within the last day" };
+        format!("{} at {place}, from {}{age}", self.count, PrintableText(senders))
     }
 }
 
-/// The request's name and a line of text for each API version that Kafka 4 refuses, and whose last use was as given.
-fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], last_use: LastUse) -> Vec<(&'a str, String)> {
-    let mut all = BTreeMap::<_, (u64, BTreeSet<_>, BTreeSet<_>)>::new();
+/// By the name of each request, a line of text for each of its versions that was counted, and that Kafka 4 refuses. An
+/// old count weighs as much as a new one, because it may be that of a weekly job.
+fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)]) -> BTreeMap<&'a str, String> {
+    let mut all = BTreeMap::<_, VersionUse<'_>>::new();
     for (id, counts) in counted {
         for ((request, version), RequestCount { count, rate, software }) in &counts.by_version {
-            let is_refused = OLDEST_VERSIONS.iter().any(|(name, oldest)| name == request && version < oldest);
-            if is_refused && LastUse::of_rate(*rate) == last_use {
-                let (sum, brokers, senders) = all.entry((request.as_str(), version)).or_default();
-                *sum = sum.saturating_add(*count);
-                brokers.insert(id);
-                senders.extend(software.iter().map(String::as_str));
+            if OLDEST_VERSIONS.iter().any(|(name, oldest)| name == request && version < oldest) {
+                let used = all.entry((request.as_str(), version)).or_default();
+                used.count = used.count.saturating_add(*count);
+                used.brokers.insert(*id);
+                used.senders.extend(software.iter().map(String::as_str));
+                // A broker reports a rate of 0 for the first seconds after the first request.
+                let is_old = *rate > 0.0 && *rate < RATE_AFTER_A_DAY;
+                used.is_recent |= !is_old;
             }
         }
     }
 
-    let mut lines = Vec::new();
-    for ((request, version), (sum, brokers, senders)) in all {
-        let place = match Vec::from_iter(brokers).as_slice() {
-            [id] => format!("broker {id}"),
-            several => format!("{} brokers", several.len()),
-        };
-        let names = Vec::from_iter(senders).join(", ");
-        let senders = if names.is_empty() { "software whose name is not known" } else { &names };
-        let senders = PrintableText(senders);
-        lines.push((request, format!("\n  {request} version {version}: {sum} at {place}, from {senders}")));
+    let mut lines = BTreeMap::<_, String>::new();
+    for ((request, version), used) in all {
+        *lines.entry(request).or_default() += &format!("\n  {request} version {version}: {}", used.describe());
     }
     lines
 }
@@ -237,7 +226,7 @@ mod tests {
             (Ok(("Produce", 2, 5.0)), Code::OldClients),
             (Ok(("Produce", 2, 0.0)), Code::OldClients),
             (Ok(("Produce", 2, after(24.0))), Code::OldClients),
-            (Ok(("Produce", 2, after(25.0))), Code::OldClientsEarlier),
+            (Ok(("Produce", 2, after(25.0))), Code::OldClients),
             (Ok(("Produce", 3, 5.0)), Code::ClientsCounted),
             (Ok(("JoinGroup", 0, 5.0)), Code::ClientsCounted),
             (Err("no JMX"), Code::ClientsUnknown),
@@ -304,5 +293,7 @@ mod tests {
     fn the_finding_has_the_period_the_count_and_the_software() {
         let cause = old_clients(&facts_with(Ok(("Fetch", 3, 1.0)))).remove(0).cause;
         assert!(cause.ends_with("for 3 days:\n  Fetch version 3: 7 at broker 1, from a\\n1"), "{cause}");
+        let cause = old_clients(&facts_with(Ok(("Fetch", 3, 1e-300)))).remove(0).cause;
+        assert!(cause.ends_with("; none within the last day"), "{cause}");
     }
 }
