@@ -7,6 +7,7 @@ use deployment::controller_client::ControllerClient;
 use deployment::ports::ServerPorts;
 use deployment::setup::MigrationSetup;
 use diagnostics::{ExitStatus, Failure};
+use metadata_core::foreign_text::PrintableText;
 use preflight::SetupInspector;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use terminal::{InterruptSignal, Shell};
@@ -36,6 +37,12 @@ impl<'a> MachinePorts<'a> {
     /// Awaits a run that may change machines. If it ends because the operator has steps to do, prints those steps, and
     /// writes the files that they need.
     pub(crate) async fn attend<T>(&self, run: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        // The operator who answers this run's questions may not be the one who has edited the file.
+        let accepted = Vec::from_iter(self.setup.file.accept.iter().map(ToString::to_string));
+        if !accepted.is_empty() {
+            self.shell.print_line(format_args!("accepted risks: {}", PrintableText(accepted.join(", "))));
+        }
+
         if self.setup.file.restarts_by_operator {
             OperatorTasks::remove_files(&self.setup.folder)?;
         }

@@ -151,6 +151,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         .field("blockers", check_summary.blockers)
         .field("unasked_brokers", cluster.facts.brokers.query_failures.len())
         .field("findings", &results.findings)
+        .field("accepted", &check_summary.accepted)
         .field("clients", &clients)
         .field("changes", &results.changes)
         .field("deferred", &results.deferred);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use checks::group_findings;
 use diagnostics::run_blocking;
 use planning::report::{MigrationReport, page};
-use preflight::summarize_by_severity;
+use preflight::{mention_accepted_risks, summarize_by_severity};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
 use super::output::OutputTarget;
@@ -41,7 +41,7 @@ pub(crate) async fn run(args: ReportArgs, shell: &Shell) -> VerbResult {
     let mut report =
         InterruptSignal::listen()?.run_unless_requested(run_blocking("the log was not read", reading)).await?;
     report.name = name;
-    let findings = summarize_by_severity(&group_findings(&report.findings));
+    let findings = summarize_by_severity(&group_findings(&report.findings)) + &mention_accepted_risks(&report.accepted);
     let outcome =
         VerbOutcome::done().add_line(format!("{findings}; the report is {output}")).fields(fields_of(&report));
     output.write(&page(&report), outcome, shell)

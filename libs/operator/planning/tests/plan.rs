@@ -32,6 +32,21 @@ fn the_night_is_as_long_as_its_restarts() {
 }
 
 #[test]
+fn the_plan_promises_nothing_that_an_accepted_risk_contradicts() {
+    use diagnostics::Code;
+    for (code, promise) in [
+        (Code::TooFewReplicas, "no partition paused"),
+        (Code::OldClients, "`check` looks for"),
+        (Code::ClientUnsupported, "`check` looks for"),
+        (Code::ClientsUnknown, "`check` looks for"),
+    ] {
+        let is_promised = |facts| Runbook::of(&facts).steps.iter().any(|step| step.clients.contains(promise));
+        assert!(is_promised(in_migration_mode()), "{code:?}");
+        assert!(!is_promised(RunbookFacts { accepted_blockers: [code].into(), ..in_migration_mode() }), "{code:?}");
+    }
+}
+
+#[test]
 fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
     use kafka_config::BrokerRelease::{Before2_1, V2_1, V2_8};
     for (old_release, protocol, restarts) in [

@@ -39,10 +39,10 @@ pub use self::discovery::{SetupOrigin, SetupRequest, WrittenSetup, write_setup};
 pub use self::gather::{ZooKeeperCluster, gather};
 pub use self::inspector::SetupInspector;
 pub use self::platform::MigrationRemains;
-pub use self::remaining_steps::check_remaining_steps;
+pub use self::remaining_steps::{RemainingSteps, check_remaining_steps};
 pub use self::remains::find_remains;
 pub use self::replicas::{
     CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, derive_directory_id, known_topic_ids,
 };
-pub use self::summary::{CheckSummary, save_remedies, summarize_by_severity};
+pub use self::summary::{CheckSummary, mention_accepted_risks, save_remedies, summarize_by_severity};
 pub use self::zookeeper::{ZooKeeperSource, ZooKeeperTarget, read_channel_security, unusable_file};

@@ -1,7 +1,7 @@
 //! Checks what is left to do in a migration that is under way or over. It needs only the controllers' log, so it also
 //! works once ZooKeeper is gone.
 
-use checks::{BrokerMode, CheckOccasion, ClusterFacts, FactSource, Finding, check};
+use checks::{AcceptedRisk, BrokerMode, CheckOccasion, ClusterFacts, FactSource, Finding, check, list_accepted_risks};
 use control_protocol::roll::{RollPlace, RollQuestion};
 use diagnostics::{AcceptedFindings, Code};
 use metadata_core::image::MetadataImage;
@@ -12,8 +12,16 @@ use restart_control::roll::report_roll;
 const CODES_AFTER_FINALIZATION: [Code; 4] =
     [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
 
-/// The findings for what remains, in order.
-pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) -> Vec<Finding> {
+/// What the metadata shows about the rest of a migration.
+pub struct RemainingSteps {
+    /// The findings, in order.
+    pub findings: Vec<Finding>,
+    /// What the operator has accepted.
+    pub accepted: Vec<AcceptedRisk>,
+}
+
+/// Applies the rules that need only the metadata.
+pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) -> RemainingSteps {
     let mut facts = ClusterFacts { accepted, image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.metadata_version = image.metadata_version_or_lowest();
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
@@ -30,7 +38,7 @@ pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) 
     if is_finalized {
         findings.retain(|finding| CODES_AFTER_FINALIZATION.contains(&finding.code));
     }
-    findings
+    RemainingSteps { findings, accepted: list_accepted_risks(&facts) }
 }
 
 #[cfg(test)]
@@ -79,7 +87,7 @@ mod tests {
     #[test]
     fn only_what_remains_is_told() {
         let told = |state| {
-            let found = check_remaining_steps(&image(state), AcceptedFindings::default());
+            let found = check_remaining_steps(&image(state), AcceptedFindings::default()).findings;
             found.iter().map(|finding| (finding.code, finding.subject.to_string())).collect::<Vec<_>>()
         };
         let under_way = told(ZkMigrationState::Migration);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use checks::{BrokerFacts, Finding, FindingGroup, group_findings};
+use checks::{AcceptedRisk, BrokerFacts, Finding, FindingGroup, group_findings, list_accepted_risks};
 use deployment::setup::MigrationFolder;
 use diagnostics::{Failure, Severity, counted};
 
@@ -13,7 +13,7 @@ const SHOWN_MAX: usize = 10;
 
 /// What a check has found.
 pub struct CheckSummary {
-    /// The findings that need a decision, each cause once.
+    /// The findings that need a decision, each cause once, and then the decisions that were made.
     pub lines: Vec<String>,
     /// How many notes are left out of `lines`.
     pub notes: usize,
@@ -21,6 +21,8 @@ pub struct CheckSummary {
     pub summary: String,
     /// How many findings are blockers.
     pub blockers: usize,
+    /// What the operator has accepted.
+    pub accepted: Vec<AcceptedRisk>,
     blocker_codes: Vec<String>,
 }
 
@@ -34,6 +36,7 @@ impl CheckSummary {
         );
         let blockers = blocker_codes.len();
 
+        let accepted = list_accepted_risks(facts);
         let partitions =
             facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
         let result = match mention_unasked_brokers(&facts.brokers) {
@@ -42,23 +45,25 @@ impl CheckSummary {
             None => summarize_by_severity(&groups),
         };
         let summary = format!(
-            "cluster {} at {}, {}, {}{}; {result}",
+            "cluster {} at {}, {}, {}{}; {result}{}",
             cluster.summary.cluster_id,
             cluster.summary.connect_string,
             counted(facts.brokers.running.len(), "broker"),
             counted(cluster.summary.topics, "topic"),
             partitions.unwrap_or_default(),
+            mention_accepted_risks(&accepted),
         );
 
         let notes = groups.extract_if(.., |group| group.code.severity() == Severity::Note).count();
         let mut lines = format_finding_groups(&groups);
+        lines.extend(accepted.iter().map(AcceptedRisk::text));
         if !deferred.is_empty() {
             lines.push(format!(
                 "not judged yet: {}. That depends on the controllers' file, which `zk2kraft init` writes; run `check` again then",
                 deferred.iter().copied().collect::<Vec<_>>().join(", ")
             ));
         }
-        Self { lines, notes, summary, blockers, blocker_codes }
+        Self { lines, notes, summary, blockers, accepted, blocker_codes }
     }
 
     /// Lets only a cluster without blockers pass.
@@ -99,6 +104,11 @@ fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. 
     let unasked = not_asked.len();
     let all = counted(running.len(), "broker");
     Some(format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
+}
+
+/// What a count of the findings must add if risks were accepted.
+pub fn mention_accepted_risks(accepted: &[AcceptedRisk]) -> String {
+    if accepted.is_empty() { String::new() } else { format!("; {}", counted(accepted.len(), "accepted risk")) }
 }
 
 /// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".

@@ -17,6 +17,7 @@
 //! assert!(check_all(&facts).contains(&refused[0]));
 //! ```
 
+mod accepted_risks;
 mod client_releases;
 mod facts;
 mod finding;
@@ -26,6 +27,7 @@ mod rules;
 mod spare_replicas;
 mod throttles;
 
+pub use self::accepted_risks::{AcceptedRisk, list_accepted_risks};
 pub use self::client_releases::{ClientLogin, Kafka4Support, predict_kafka_4_support};
 pub use self::facts::TransactionFacts;
 pub use self::facts::{ControllerFacts, MigrationProcedure};

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::ClusterFacts;
+use checks::{AcceptedRisk, ClusterFacts};
 use control_protocol::roll::RollQuestion;
 use deployment::setup::MigrationFile;
+use diagnostics::Code;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 use restart_control::roll::{RestartSchedule, schedule};
 
@@ -48,12 +49,15 @@ pub struct RunbookFacts {
     pub protocol: Option<ProtocolVersion>,
     /// Brokers that have replicas, and are down.
     pub down_brokers: Vec<i32>,
+    /// The kinds of blockers that the cluster has, and that the operator has accepted.
+    pub accepted_blockers: BTreeSet<Code>,
 }
 
 impl RunbookFacts {
     /// Selects what a runbook needs from the facts that a check has gathered.
-    pub fn of(facts: &ClusterFacts, choices: OperatorChoices) -> Self {
-        let mut result = Self { choices, ..Self::default() };
+    pub fn of(facts: &ClusterFacts, choices: OperatorChoices, accepted: &[AcceptedRisk]) -> Self {
+        let accepted_blockers = accepted.iter().flat_map(|risk| &risk.findings).map(|finding| finding.code).collect();
+        let mut result = Self { choices, accepted_blockers, ..Self::default() };
         let settings = || facts.brokers.settings.values();
         result.listeners =
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();

@@ -46,7 +46,7 @@ pub struct RunbookStep {
     #[serde(serialize_with = "serialize_command")]
     pub command: ShellCommand,
     /// What clients notice.
-    pub clients: &'static str,
+    pub clients: String,
     /// How to go back from there, and how long that takes.
     pub back: String,
     /// How long it is expected to take; 0 if it is outside the maintenance window.

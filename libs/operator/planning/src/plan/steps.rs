@@ -1,5 +1,6 @@
 //! The steps of a migration. Times and memory are rounded up from the measurements in `docs/evidence/proof.md`.
 
+use diagnostics::Code;
 use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
@@ -14,10 +15,6 @@ pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers ke
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";
 pub(crate) const RETURN_BROKERS: &str = "`zk2kraft rollback` restarts each broker as it was before";
 
-const RESTART_CLIENT_IMPACT: &str =
-    "the same as in any restart of a broker; in our tests no partition paused for more than 5 s";
-const NEW_RELEASE_CLIENT_IMPACT: &str = "a restart of each broker; in our tests no partition paused for more than 5 s. Kafka 4 refuses old \
-                                  clients, which `check` looks for on the brokers' machines";
 const TAKEOVER_CLIENT_IMPACT: &str =
     "messages keep flowing; new topics and leader elections wait while the metadata is copied";
 
@@ -54,19 +51,53 @@ impl Runbook {
 impl RunbookStep {
     /// A step that changes nothing in the cluster.
     fn new(what: &str, command: ShellCommand) -> Self {
-        Self { what: what.to_owned(), command, clients: "nothing", back: "nothing was changed".to_owned(), minutes: 0 }
+        Self {
+            what: what.to_owned(),
+            command,
+            clients: "nothing".to_owned(),
+            back: "nothing was changed".to_owned(),
+            minutes: 0,
+        }
     }
 
     /// The step that runs the stages `finalize`, `hand-over` and `finish`.
     fn last_stages() -> Self {
         let what = "When you are sure: compare every znode with the log, leave ZooKeeper, start Kafka's own controllers, raise `metadata.version`, \
                     and remove zk2kraft";
-        let clients = "new topics and leader elections wait until Kafka's controllers run";
+        let clients = "new topics and leader elections wait until Kafka's controllers run".to_owned();
         Self { clients, back: "there is none".to_owned(), ..Self::new(what, shell_command!("zk2kraft migrate")) }
     }
 }
 
 impl RunbookFacts {
+    fn describe_takeover_impact(&self) -> String {
+        if self.accepted_blockers.contains(&Code::NamedUsersOnly) {
+            return format!("{TAKEOVER_CLIENT_IMPACT}. As accepted, only named users can then change topics");
+        }
+        TAKEOVER_CLIENT_IMPACT.to_owned()
+    }
+
+    fn describe_restart_impact(&self) -> String {
+        let pause = if self.accepted_blockers.contains(&Code::TooFewReplicas) {
+            "as accepted, topics with too few replicas stop for as long as one of their brokers is down"
+        } else {
+            "in our tests no partition paused for more than 5 s"
+        };
+        format!("the same as in any restart of a broker; {pause}")
+    }
+
+    fn describe_new_release_impact(&self) -> String {
+        let is_accepted = |code| self.accepted_blockers.contains(&code);
+        let old_clients = if is_accepted(Code::OldClients) || is_accepted(Code::ClientUnsupported) {
+            "As accepted, the old clients that were seen fail at each restarted broker, unless they have been upgraded"
+        } else if is_accepted(Code::ClientsUnknown) {
+            "Kafka 4 refuses old clients, and as accepted, it is not known whether there are any"
+        } else {
+            "Kafka 4 refuses old clients, which `check` looks for on the brokers' machines"
+        };
+        format!("{}. {old_clients}", self.describe_restart_impact())
+    }
+
     fn list_prerequisites(&self) -> Vec<RunbookPrerequisite> {
         let hosts = match &self.choices.file {
             Some(file) => file.controllers.hosts.join(", "),
@@ -98,7 +129,7 @@ impl RunbookFacts {
     /// The rolling restarts on ZooKeeper that the operator does first, because the cluster can't be taken over as it is.
     fn plan_upgrades(&self) -> Vec<RunbookStep> {
         let plan_roll = |what: &str, back: &str| RunbookStep {
-            clients: RESTART_CLIENT_IMPACT,
+            clients: self.describe_restart_impact(),
             back: back.to_owned(),
             ..RunbookStep::new(
                 &format!(
@@ -160,7 +191,7 @@ impl RunbookFacts {
         } else {
             let what = "Days before, in working hours: start the controllers, and try the takeover for a minute";
             steps.push(RunbookStep {
-                clients: TAKEOVER_CLIENT_IMPACT,
+                clients: self.describe_takeover_impact(),
                 back: format!("it goes back by itself; {back}"),
                 ..RunbookStep::new(what, shell_command!("zk2kraft migrate --trial"))
             });
@@ -171,7 +202,7 @@ impl RunbookFacts {
     fn plan_migration_mode(&self) -> RunbookStep {
         let what = "The night: restart each broker with migration settings. After the last one the controllers take over by themselves";
         RunbookStep {
-            clients: RESTART_CLIENT_IMPACT,
+            clients: self.describe_restart_impact(),
             back: "`zk2kraft rollback` restarts each broker without these settings, which takes as long again"
                 .to_owned(),
             minutes: self.estimate_roll_minutes(),
@@ -183,7 +214,7 @@ impl RunbookFacts {
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         let what = "The night: take over. The metadata is copied, and from then on every change goes to ZooKeeper and to the log";
         RunbookStep {
-            clients: TAKEOVER_CLIENT_IMPACT,
+            clients: self.describe_takeover_impact(),
             back: ROLLBACK.to_owned(),
             minutes: copy_minutes,
             ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
@@ -222,7 +253,7 @@ impl RunbookFacts {
 
         let agent = if self.needs_agent() { " and the agent of docs/guides/old-releases.md" } else { "" };
         RunbookStep {
-            clients: NEW_RELEASE_CLIENT_IMPACT,
+            clients: self.describe_new_release_impact(),
             back: format!("{RETURN_BROKERS}: {} after the last broker", format_minutes(minutes(all))),
             minutes: minutes(rounds),
             ..RunbookStep::new(

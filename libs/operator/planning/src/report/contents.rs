@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use checks::ClientInventory;
+use checks::{ClientInventory, list_accepted_risks};
 use chrono::Utc;
 use control_protocol::explain_store_error;
 use controller::audit;
@@ -39,11 +39,13 @@ impl MigrationReport {
             at_once: options.at_once,
             restart_minutes: options.restart_minutes.into(),
         };
+        let accepted = list_accepted_risks(facts);
         Self {
             name: options.name.clone(),
             zookeeper: Some(results.zookeeper.connector.describe()),
             migration_mode: request.uses_migration_mode(),
-            plan: Some(Runbook::of(&RunbookFacts::of(facts, choices))),
+            plan: Some(Runbook::of(&RunbookFacts::of(facts, choices, &accepted))),
+            accepted,
             findings: results.findings.clone(),
             clients: Some(ClientInventory::of(facts)),
             changes: results.changes.clone(),
@@ -65,15 +67,15 @@ impl MigrationReport {
         };
         let (account, image) = MigrationAccount::read(data_dir)?;
         let mut report = Self::begin(properties.cluster_id);
+        let remaining = check_remaining_steps(&image, accepted);
+        report.accepted = remaining.accepted;
         match account.progress {
             MigrationProgress::Prepared => {
                 return Err(Failure::blocked("there is nothing to report yet")
                     .why(format!("no metadata was copied into {}", data_dir.display()))
                     .next("`zk2kraft check` writes the plan"));
             }
-            MigrationProgress::UnderWay | MigrationProgress::Finished => {
-                report.findings = check_remaining_steps(&image, accepted);
-            }
+            MigrationProgress::UnderWay | MigrationProgress::Finished => report.findings = remaining.findings,
             MigrationProgress::RollingBack | MigrationProgress::RolledBack => {}
         }
 
@@ -109,8 +111,14 @@ mod on_files {
             RehearsalContext { settings: zookeeper.settings, metadata_version, folder: folder.path(), on_act: &|_| {} };
         let rehearsal = rehearse(&kept, context).await.unwrap();
 
-        let read =
-            |name| MigrationReport::of_directory(&folder.path().join(name), &[], AcceptedFindings::default()).unwrap();
+        let accepted: AcceptedFindings = "TOO_FEW_REPLICAS:__consumer_offsets".parse().unwrap();
+        let read = |name| MigrationReport::of_directory(&folder.path().join(name), &[], accepted.clone()).unwrap();
+        for name in ["first", "second"] {
+            assert!(
+                crate::report::page(&read(name)).contains("<code>TOO_FEW_REPLICAS:__consumer_offsets</code>"),
+                "{name}"
+            );
+        }
         let MigrationReport { migration, cluster_id, .. } = read("second");
         let told = migration.unwrap();
         assert_eq!(

@@ -3,6 +3,7 @@
 //!
 //! [`MigrationReport`] is the content, also as JSON within the page; [`page`] renders it.
 
+mod accepted;
 mod account;
 mod clients;
 mod contents;
@@ -11,7 +12,7 @@ mod page;
 mod runbook;
 mod timeline;
 
-use checks::{ClientInventory, Finding};
+use checks::{AcceptedRisk, ClientInventory, Finding};
 use control_protocol::AuditEntry;
 use diagnostics::Severity;
 use serde::Serialize;
@@ -40,6 +41,8 @@ pub struct MigrationReport {
     /// What blocks the migration, or may surprise the operator. Once the migration has begun, only what concerns its
     /// remaining steps.
     pub findings: Vec<Finding>,
+    /// What the operator has accepted. Those blockers are not among the findings.
+    pub accepted: Vec<AcceptedRisk>,
     /// The clients that the brokers have seen; `None` once the migration has begun.
     pub clients: Option<ClientInventory>,
     /// What will change on the machines, as the lines of a diff.

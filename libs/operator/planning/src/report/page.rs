@@ -7,6 +7,7 @@ use diagnostics::{Severity, counted};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 
+use super::accepted::render_accepted_risks;
 use super::clients::{render_inventory, render_roll_calls};
 use super::operators::render_audit_log;
 use super::runbook::render_runbook;
@@ -36,6 +37,7 @@ pub fn page(report: &MigrationReport) -> String {
             ", " (made)
         }
         (render_headline(report, begun))
+        (render_accepted_risks(&report.accepted))
         @if let Some(migration) = begun {
             (render_history(migration))
             (render_audit_log(report))
@@ -92,12 +94,21 @@ fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -
     let warnings = count(Severity::Warning);
     let differs = report.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.divergent > 0);
 
+    let risks = counted(report.accepted.len(), "accepted risk");
+    let (mark, condition) =
+        if report.accepted.is_empty() { ("✔", String::new()) } else { ("▲", format!(", with {risks}")) };
+
     let (is_blocked, text) = match (begun, &report.rehearsal) {
         (Some(migration), _) => (blockers > 0, describe_progress(migration)),
         _ if blockers > 0 => (true, format!("✖ Not yet: {} must be fixed first.", counted(blockers, "blocker"))),
         (_, Some(_)) if differs => (true, "✖ Not yet: something differed in the rehearsal.".to_owned()),
-        (_, Some(_)) => (false, "✔ This cluster can be migrated. The migration and the way back were rehearsed on a copy, and nothing was lost.".to_owned()),
-        _ => (false, "✔ Nothing blocks the migration. It was not rehearsed.".to_owned()),
+        (_, Some(_)) => (
+            false,
+            format!(
+                "{mark} This cluster can be migrated{condition}. The migration and the way back were rehearsed on a copy, and nothing was lost."
+            ),
+        ),
+        _ => (false, format!("{mark} Nothing blocks the migration{condition}. It was not rehearsed.")),
     };
     let counts = match (begun, blockers, warnings) {
         (Some(_), 1.., _) => format!(" {} must be fixed before it can go on.", counted(blockers, "blocker")),
@@ -247,9 +258,9 @@ fn render_findings(findings: &[Finding]) -> Markup {
         @if findings.is_empty() { p { "Nothing." } } @else {
             div.wide { table.stacks.findings {
                 thead { tr { th { "" } th { "What" } th { "What to do" } } }
-                tbody { @for group @ FindingGroup { code, cause, remedy, .. } in &groups { tr {
+                tbody { @for group @ FindingGroup { code, remedy, .. } in &groups { tr {
                     td.mark { (mark(code.severity())) " " code { (code.name()) } }
-                    td { strong { (group.describe_subjects()) } ": " (render_inline_code(cause)) (render_whole_list(group)) }
+                    td { (render_cause(group)) }
                     td {
                         (render_inline_code(remedy))
                         @if let Some(acceptance) = group.describe_acceptance() { "\n" (render_inline_code(&acceptance)) }
@@ -261,6 +272,11 @@ fn render_findings(findings: &[Finding]) -> Markup {
             }
         }
     }
+}
+
+/// What a group of findings is about, and what is wrong with it.
+pub(super) fn render_cause(group: &FindingGroup<'_>) -> Markup {
+    html! { strong { (group.describe_subjects()) } ": " (render_inline_code(group.cause)) (render_whole_list(group)) }
 }
 
 /// The full list of the things that a finding's text only counts.
@@ -353,6 +369,18 @@ mod tests {
         assert_eq!(page.matches("</script>").count(), 1);
         let json = page.split("id=\"report\">").nth(1).unwrap().split("</script>").next().unwrap();
         assert_eq!(serde_json::from_str::<serde_json::Value>(json).unwrap()["cluster_id"], hostile);
-        assert!(page.contains("can be migrated"));
+        assert!(page.contains("✔ This cluster can be migrated.") && !page.contains("Accepted risks"));
+    }
+
+    #[test]
+    fn accepted_risks_come_first_and_the_headline_has_no_tick() {
+        let topic = FindingSubject::Topic("scratch".to_owned());
+        let findings = vec![Finding::new(diagnostics::Code::TooFewReplicas, topic, "it stops", "")];
+        let risk = checks::AcceptedRisk { name: "TOO_FEW_REPLICAS:*".to_owned(), meaning: String::new(), findings };
+        let rehearsal = Some(RehearsalReport::default());
+        let page = page(&MigrationReport { accepted: vec![risk], rehearsal, ..MigrationReport::default() });
+        let (top, _) = page.split_once("<h2>Findings").unwrap();
+        assert!(top.contains("▲ This cluster can be migrated, with 1 accepted risk.") && !top.contains('✔'), "{top}");
+        assert!(top.contains("topic scratch</strong>: it stops"), "{top}");
     }
 }

@@ -10,7 +10,7 @@ use crate::plan::{ADMIN_CLIENTS, PAUSE_NOTE, RestartGroup, Runbook, RunbookStep,
 pub(super) fn render_runbook(runbook: &Runbook) -> Markup {
     let row = |step: &RunbookStep| {
         let time = if step.minutes > 0 { format!(": about {}", format_minutes(step.minutes)) } else { String::new() };
-        [format!("{}{time}", step.what), format!("`{}`", step.command), step.clients.to_owned(), step.back.clone()]
+        [format!("{}{time}", step.what), format!("`{}`", step.command), step.clients.clone(), step.back.clone()]
     };
     let line = |restart: &RestartGroup| {
         let brokers: Vec<FindingSubject> = restart.brokers.iter().map(|id| NodeId(*id).into()).collect();

@@ -132,7 +132,12 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
 /// Applies every rule to the facts that are known. This is a survey, and does not permit any step. The findings are
 /// sorted with the most serious first.
 pub fn check_all(facts: &ClusterFacts) -> Vec<Finding> {
-    order_findings(RULES.iter().flat_map(|(rule, ..)| rule(facts)).collect(), facts)
+    order_findings(apply_all_rules(facts), facts)
+}
+
+/// The findings of every rule, whether they are accepted or not. So a rule must not leave out an accepted one.
+pub(crate) fn apply_all_rules(facts: &ClusterFacts) -> Vec<Finding> {
+    RULES.iter().flat_map(|(rule, ..)| rule(facts)).collect()
 }
 
 /// Applies the rules for one occasion. A rule whose source was not gathered reports that as a blocker. Every other

@@ -83,19 +83,18 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let mut planner = ReplicaPlanner::of(facts, image);
     let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
+    // The files of the remedies must not change a topic that the operator wants to stay as it is.
+    let is_accepted = |topic: &str| facts.accepted.covers(Code::TooFewReplicas, topic);
 
     let mut topics = BTreeMap::new();
     let mut planned = Vec::new();
     for (topic, number, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
-        if !partition.replicas.iter().any(is_to_restart)
-            || list_absent(facts, partition).next().is_some()
-            || facts.accepted.covers(Code::TooFewReplicas, topic)
-        {
+        if !partition.replicas.iter().any(is_to_restart) || list_absent(facts, partition).next().is_some() {
             continue;
         }
         let wanted = min_in_sync.of_topic(&topic.into()) + 1;
         let has_enough_brokers = wanted <= facts.brokers.running.len();
-        if has_enough_brokers {
+        if has_enough_brokers && !is_accepted(topic) {
             planned.push((topic, number, planner.plan(partition, wanted)));
         }
         topics.insert(topic, ReplicaShortage { has_single_replica: partition.replicas.len() == 1, has_enough_brokers });
@@ -110,7 +109,8 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
             &shell_command!("--add-config {}", format!("min.insync.replicas={lowered_min_in_sync}")),
         )
     };
-    let short_of_brokers = topics.iter().filter(|(_, shortage)| !shortage.has_enough_brokers);
+    let short_of_brokers =
+        topics.iter().filter(|(topic, shortage)| !shortage.has_enough_brokers && !is_accepted(topic));
     let script = write_script("lower-min-in-sync.sh", short_of_brokers.map(|(topic, _)| lower_min_in_sync(topic)));
 
     let finding = |(topic, shortage): (&str, ReplicaShortage)| {
@@ -126,6 +126,7 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
             }
         };
         let (remedy, files) = match (has_enough_brokers, lowered_min_in_sync) {
+            _ if is_accepted(topic) => (String::new(), Vec::new()),
             (true, _) => (format!("add replicas: `{}`", tools.reassign(&file)), vec![file.clone()]),
             (false, 0) => ("add a broker".to_owned(), Vec::new()),
             (false, _) => (
@@ -226,7 +227,9 @@ pub(super) mod tests {
                 "{replicas:?}: {text}"
             );
             facts.accepted = "TOO_FEW_REPLICAS:t1".parse().unwrap();
-            assert_eq!(too_few_replicas(&facts), []);
+            let accepted = crate::list_accepted_risks(&facts).remove(0).findings;
+            assert_eq!(accepted.len(), usize::from(!words.is_empty()), "{replicas:?}");
+            assert!(too_few_replicas(&facts).iter().all(|finding| finding.files.is_empty()), "{replicas:?}");
         }
     }
 
