@@ -21,6 +21,10 @@ rules:
     resources: [services, statefulsets, poddisruptionbudgets]
     resourceNames: [kafka-controller]
     verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    resourceNames: [kafka-controller-ingress]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     resourceNames: [data-kafka-controller-0, data-kafka-controller-1, data-kafka-controller-2]
@@ -33,7 +37,7 @@ rules:
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [create]
-  # They show which labels the controllers must not have, and whether they are protected.
+  # They show which labels the controllers must not have, and who may reach them.
   - apiGroups: ["", networking.k8s.io]
     resources: [services, networkpolicies]
     verbs: [list]

@@ -130,6 +130,7 @@ impl CheckRequest {
         let mut cluster = gather(&zookeeper, &controllers, self.read_broker_configs()?, &security).await?;
         let accepted_in_file = self.setup.iter().flat_map(|setup| setup.file.accept.iter());
         cluster.facts.accepted = accepted_in_file.chain(self.accepted.iter()).cloned().collect();
+        cluster.facts.is_in_pods = self.setup.as_ref().is_some_and(|setup| setup.file.statefulset.is_some());
         Ok((zookeeper, cluster))
     }
 

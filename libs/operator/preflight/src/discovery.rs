@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::ClusterFacts;
 use controller::{describe_controllers, read_client_security};
-use deployment::hosts::{BrokerHost, ControllerHost};
+use deployment::hosts::BrokerHost;
 use deployment::kubernetes::FoundStatefulSet;
 use deployment::machine::RemoteMachine;
 use deployment::setup::{
     BROKER_DIRECTORY, BrokerIdentity, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft,
-    ControllersSection, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder, SavedSetup, generate_digits,
+    ControllersSection, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder, SavedSetup, choose_listening,
+    generate_digits,
 };
 use diagnostics::{Failure, counted};
 use futures::stream::{self, StreamExt as _};
@@ -211,6 +212,12 @@ pub async fn write_setup(
         Failure::usage(format!("no {FILE_NAME} can be written from these flags")).because(&why).next("correct them")
     })?;
 
+    // This comes before any certificate is made, because those must name the addresses.
+    if pods.is_none() {
+        let notes = choose_listening(&mut file, &machine, &draft).await;
+        draft.notes.extend(notes);
+    }
+
     copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
     match target {
         None => draft.notes.push(format!("{host} has no release of Kafka 3.9 or 4 in {release} yet")),
@@ -240,7 +247,8 @@ pub async fn write_setup(
     draft.notes.extend(zookeeper.settings.notes.iter().map(ToString::to_string));
 
     let dynamic_configs = read_dynamic_configs(&zookeeper).await?;
-    match dynamic_configs.iter().find(|(key, value)| draft.is_truststore_replaced_by(key, value)) {
+    let replaced_truststore = dynamic_configs.iter().find(|(key, value)| draft.is_truststore_replaced_by(key, value));
+    match replaced_truststore {
         Some((key, _)) => draft.notes.push(format!(
             "the truststores in the broker's file were not copied, because a broker has the dynamic config {key}"
         )),
@@ -248,6 +256,12 @@ pub async fn write_setup(
     }
 
     let ZooKeeperCluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
+    if draft.match_protection(&facts.brokers) {
+        file.controllers.set_protocol(draft.own_protocol());
+        if replaced_truststore.is_none() {
+            copy_authorities(&machine, &mut draft, folder, |name| name.starts_with("controllers")).await?;
+        }
+    }
     draft.add_shared_settings(&facts.brokers, request.migration_mode);
     draft.add_own_users(&folder.read_secret_lines()?, generate_digits)?;
     if let Some(release) = facts.brokers.old_release()
@@ -271,7 +285,6 @@ pub async fn write_setup(
         file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
         confirm_machines(&file, &origin).await?;
         draft.notes.extend(find_installations(&mut file).await);
-        draft.notes.extend(choose_listen_host(&mut file).await);
     }
 
     avoid_brokers(&mut file.controllers, &facts, &host);
@@ -308,19 +321,6 @@ async fn leave_out_closed_listeners(
         }
     }
     Ok(notes)
-}
-
-/// Makes the controllers listen on all interfaces if one of their machines resolves its own name to the loopback
-/// interface, and returns a note about that. A machine that can't be read is skipped, because `check` reports it.
-async fn choose_listen_host(file: &mut MigrationFile) -> Option<String> {
-    let hosts = ControllerHost::list_all(file).ok()?;
-    let results = futures::future::join_all(hosts.iter().map(ControllerHost::has_name_on_loopback)).await;
-    let (on_loopback, _) = hosts.iter().zip(results).find(|(_, result)| *result == Ok(true))?;
-    let host = on_loopback.host().to_owned();
-    file.controllers.listen_host = Some("0.0.0.0".to_owned());
-    Some(format!(
-        "{host} resolves its own name to the loopback interface, so the controllers will listen on all interfaces"
-    ))
 }
 
 /// Finds the broker `id` on its machine: the process that uses the same file path as the first broker, or else the only

@@ -64,10 +64,12 @@ pub(crate) async fn inspect_machines(
     // The file for Kafka's controller can't be derived while a certificate is missing, which has a finding of its own.
     let derive_kafka_file = |id| setup.derive_kafka_file(id).ok();
     let inspect = async |(host, listener): (&ControllerHost<'_>, &Result<_, Failure>)| match listener {
-        Ok(_) => ignore_partial_zk_outage(
-            host.inspect(derive_kafka_file(host.id).as_ref(), &for_controllers).await,
-            &servers,
-        ),
+        Ok(_) => {
+            // No controller connects to its own port of the quorum, whose name its machine may resolve otherwise.
+            let own = setup.file.advertised_address(QUORUM, host.id);
+            let others = Vec::from_iter(for_controllers.iter().filter(|address| **address != own).cloned());
+            ignore_partial_zk_outage(host.inspect(derive_kafka_file(host.id).as_ref(), &others).await, &servers)
+        }
         Err(failure) => MachineFacts::new(host.host(), None).with(describe_failure(failure)),
     };
     let controller = hosts.first().and_then(|host| setup.derive_file_for_brokers(host.id).ok());

@@ -46,6 +46,8 @@ pub struct ClusterFacts {
     pub transactions: TransactionFacts,
     /// The machines of brokers and controllers; none without `zk2kraft.toml`.
     pub machines: Vec<MachineFacts>,
+    /// Whether brokers and controllers run in pods. A pod has one address, so binding all addresses opens nothing more.
+    pub is_in_pods: bool,
     /// The findings that the operator has accepted.
     pub accepted: AcceptedFindings,
 }

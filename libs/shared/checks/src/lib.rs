@@ -22,6 +22,7 @@ mod client_releases;
 mod facts;
 mod finding;
 mod inventory;
+mod protection;
 mod remedies;
 mod rules;
 mod spare_replicas;
@@ -32,6 +33,7 @@ pub use self::client_releases::{ClientLogin, Kafka4Support, predict_kafka_4_supp
 pub use self::facts::TransactionFacts;
 pub use self::facts::{ControllerFacts, MigrationProcedure};
 pub use self::finding::{format_acceptances, refuse};
+pub use self::protection::BrokerProtection;
 pub use self::rules::OPEN_TRANSACTION_AGE;
 pub use self::{
     facts::{

@@ -147,8 +147,9 @@ codes! {
         "`listener.security.protocol.map` in the controllers' file has another protocol for a listener than the \
          brokers have, or none";
     ControllerListenerOpen = "CONTROLLER_LISTENER_OPEN", Blocker,
-        "brokers authenticate to each other, but `listener.security.protocol.map` in the controllers' file does not \
-         say how their own listener, `CONTROLLER`, is secured. If you give it another name, list both";
+        "the controllers' own listener has no login, although the brokers ask for one, or keep hosts out. Or brokers authenticate \
+         to each other, but `listener.security.protocol.map` in the controllers' file does not say how that listener, \
+         `CONTROLLER`, is secured. If you give it another name, list both";
     FileMissing = "FILE_MISSING", Blocker,
         "a certificate or a keytab that the controllers need, and that only your own authority can issue; or one for the quorum that can't be used";
     BrokersSilent = "BROKERS_SILENT", Blocker,
@@ -170,8 +171,12 @@ codes! {
         "the controllers have `User:ANONYMOUS` among their `super.users`, no copy of a broker's file shows that the \
          brokers have, and a listener admits clients without a login";
     RelayExposed = "RELAY_EXPOSED", Blocker,
-        "brokers bind a listener to the loopback interface, and the controllers would serve it to other machines. Or they bind \
-         one without a login to an address of its own, and the controllers would serve it where they serve the others";
+        "the controllers would listen more widely than the brokers: beyond the loopback interface, at all addresses in place of one, \
+         or at a public address in place of a private one. Or brokers bind a listener without a login to an address of its own, \
+         and the controllers would serve it where they serve the others";
+    RelayOpen = "RELAY_OPEN", Blocker,
+        "the controllers would relay a listener without a login, although the brokers ask other clients for one, or admit only \
+         listed hosts. Give that port the firewall that it has at the brokers, and name it in `zk2kraft.firewalled.listeners`";
     BrokersUnserved = "BROKERS_UNSERVED", Blocker,
         "brokers run, and the controller's file has no `listeners`, so they would be left without a controller";
     DescribeDenied = "DESCRIBE_DENIED", Blocker,
@@ -243,9 +248,6 @@ codes! {
     BrokerListOpen = "BROKER_LIST_OPEN", Warning,
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
          (docs/guides/security.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
-    RelayOpen = "RELAY_OPEN", Warning,
-        "the controllers relay a listener without a login, while others have one. Give that port the firewall \
-         that it has at the brokers, and name it in `zk2kraft.firewalled.listeners`";
     RelayUntranslated = "RELAY_UNTRANSLATED", Warning,
         "brokers advertise other addresses to the clients of a listener than they use among themselves, for example those of \
          a load balancer, and the controllers don't";
@@ -272,7 +274,8 @@ codes! {
     MonitoringChanges = "MONITORING_CHANGES", Warning,
         "the controller's metrics move from the brokers to the controllers, so your alerts need a change before the takeover";
     ControllersExposed = "CONTROLLERS_EXPOSED", Warning,
-        "two controllers may share a node or a zone, or no NetworkPolicy protects them as it does the brokers";
+        "two controllers may share a node or a zone. Or controllers that are already in use are less protected than the brokers, \
+         by address, by login or by a NetworkPolicy";
     ReporterMissing = "REPORTER_MISSING", Warning,
         "a dynamic `metric.reporters` lacks JmxReporter, which Kafka 4 no longer adds by itself";
     OldConsumers = "OLD_CONSUMERS", Warning,

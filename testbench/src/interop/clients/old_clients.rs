@@ -37,8 +37,10 @@ async fn find_refused_requests(cluster: &TestCluster<'_>) -> Result<Vec<String>,
         return Ok(Vec::new());
     }
     let findings = check.select_findings("OLD_CLIENTS");
-    let cause = findings.first().and_then(|finding| finding["cause"].as_str());
-    let cause = cause.ok_or_else(|| Failure::failed("`check` has counted no requests").why(check.to_string()))?;
+    let cause = Vec::from_iter(findings.iter().filter_map(|finding| finding["cause"].as_str())).join("\n");
+    if cause.is_empty() {
+        return Err(Failure::failed("`check` has counted no requests").why(check.to_string()));
+    }
     let names_request = |line: &&str| OLDEST_VERSIONS.iter().any(|(request, _)| line.contains(request));
     Ok(cause.lines().filter(names_request).map(|line| line.trim().to_owned()).collect())
 }

@@ -92,8 +92,8 @@ impl Team<'_> {
             checked.select_findings("CONTROLLERS_EXPOSED").iter().map(|finding| finding["cause"].to_string()),
         );
         site.run().check(
-            "`check` warns of the node and of the policy",
-            exposure.contains("node") && exposure.contains("NetworkPolicy"),
+            "`check` warns of the node, and not of the policy that `migrate` will write",
+            exposure.contains("node") && !exposure.contains("NetworkPolicy"),
             exposure,
         );
         site.lab.require("sed -i 's/team: streaming/team: edited/' controller-pod.yaml; touch production.yaml").await?;
@@ -113,6 +113,15 @@ impl Team<'_> {
             .await?;
         site.migrate("").await?;
         self.check_alerts_are_quiet("at the end").await;
+
+        let policy = format!("{KUBECTL} get networkpolicy kafka-controller-ingress --output name --ignore-not-found");
+        let policy =
+            site.lab.read(&format!("{policy}; grep -l kafka-controller-ingress kraft-objects.yaml || true")).await?;
+        site.run().check(
+            "the controllers have a NetworkPolicy, which the release adopts",
+            policy.lines().count() == 2,
+            policy,
+        );
 
         let edited =
             site.lab.read(&format!("{KUBECTL} get pods --selector team=edited,!role --output name | wc -l")).await?;

@@ -102,7 +102,7 @@ async fn check_rollback(site: &StatefulSetSite<'_>, before: &str) -> Result<(), 
 
 fn describe_objects() -> String {
     format!(
-        "{KUBECTL} get pods,statefulsets,services,persistentvolumeclaims,poddisruptionbudgets,secrets --output name | grep -v helm | xargs; {KUBECTL} get statefulset kafka --output jsonpath={{.spec}}"
+        "{KUBECTL} get pods,statefulsets,services,persistentvolumeclaims,poddisruptionbudgets,networkpolicies,secrets --output name | grep -v helm | xargs; {KUBECTL} get statefulset kafka --output jsonpath={{.spec}}"
     )
 }
 

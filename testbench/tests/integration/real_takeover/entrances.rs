@@ -107,6 +107,8 @@ const NOT_CAUSED: &[Code] = &[
     Code::OldLaunchFails,
     // It is about the file that `init` writes, so `interop rollout clear-password` causes it.
     Code::PasswordInClear,
+    // Only the whole check applies its rule, which has a table in `checks`.
+    Code::RelayOpen,
     // It needs systemd, so `interop rollout required-zookeeper` causes it.
     Code::LaunchUncertain,
     // Only a restart can cause these. `interop applications` and `faults emptied-directory` have most, and the controller's tables the rest.

@@ -281,7 +281,10 @@ impl<'a> ControllerHost<'a> {
             return Err(Failure::blocked(
                 "its own name resolves to the loopback interface there, so no other machine would reach its controller",
             )
-            .next(format!("write listen_host = \"0.0.0.0\" under [controllers] in {FILE_NAME}")));
+            .next(format!(
+                "give that name the machine's address in /etc/hosts there, or in controllers.ip_addresses in {FILE_NAME}; or, if the \
+                 brokers listen at all addresses, write listen_host = \"0.0.0.0\" under [controllers]"
+            )));
         }
 
         let copy = self.locate_program_copy();
@@ -303,7 +306,7 @@ impl<'a> ControllerHost<'a> {
         }
         Err(Failure::failed("a controller could not listen there")
             .why(output.text("not-listening"))
-            .next(format!("in {FILE_NAME}, choose another controllers.first_port, or set controllers.listen_host if that name is not one of the machine's own addresses")))
+            .next(format!("in {FILE_NAME}, choose another controllers.first_port, or, if the machine does not have that address, name one that it has, as in docs/reference/cli/init.md#addresses")))
     }
 
     /// Stops the process with which `check` has tried the ports.

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use super::exposure::ControllerSurroundings;
 use super::kubectl::Kubectl;
 use super::manifests::TEMPORARY;
+use super::network_policy::find_unmatched;
 use super::snapshot::SetSnapshot;
 use super::{StatefulSetSection, text};
-use crate::containers::begin_script;
+use crate::containers::{ContainerBroker, begin_script};
 use crate::machine::name_pod;
 use crate::setup::MigrationSetup;
 
@@ -93,12 +94,38 @@ impl<'a> ControllerSet<'a> {
         Ok(self.section.derive_controllers(&self.setup.file, &pod_template, &brokers.set, supervisor))
     }
 
+    async fn list_policies(&self) -> Result<Vec<Value>, Failure> {
+        self.kubectl().get(&["networkpolicies"]).await
+    }
+
+    /// Our NetworkPolicy, if there is one. It is looked for in the list, because a migration without one needs no right
+    /// to it.
+    async fn read_policy(&self) -> Result<Option<Value>, Failure> {
+        let name = self.section.name_policy();
+        Ok(self.list_policies().await?.into_iter().find(|policy| policy["metadata"]["name"] == *name))
+    }
+
+    /// The NetworkPolicy for controllers with this template, if they need one.
+    async fn derive_policy(&self, template: &Value) -> Result<Option<Value>, Failure> {
+        let brokers = SetSnapshot::take(self.section).await?;
+        let mut policies = self.list_policies().await?;
+        // One that an interrupted run has left is written again.
+        policies.retain(|policy| policy["metadata"]["name"] != *self.section.name_policy());
+        if find_unmatched(&policies, brokers.template(), template).is_none() {
+            return Ok(None);
+        }
+        let pod = brokers.name_pods().into_iter().next().unwrap_or_default();
+        let listeners = ContainerBroker::read(self.section.reach_pod(&pod)?).await?.found.config.listeners();
+        Ok(Some(self.section.derive_policy(&self.setup.file, &policies, &brokers.set, &listeners)))
+    }
+
     /// The ways in which the controllers are less protected than the brokers.
     pub(super) async fn find_exposure(&self, broker_labels: &Value) -> Result<Vec<MachineFault>, Failure> {
         let kubectl = self.kubectl();
-        let set = match self.read().await? {
-            Some(set) => set,
-            None => self.derive(None).await?[STATEFUL_SET].take(),
+        // Controllers that don't exist yet will get a policy if they need one.
+        let (set, policies) = match self.read().await? {
+            Some(set) => (set, self.list_policies().await?),
+            None => (self.derive(None).await?[STATEFUL_SET].take(), Vec::new()),
         };
 
         let names =
@@ -111,7 +138,6 @@ impl<'a> ControllerSet<'a> {
             kubectl.get(&Vec::from_iter(names.iter().map(String::as_str))).await.ok()
         };
 
-        let policies = kubectl.get(&["networkpolicies"]).await?;
         let template = &set["spec"]["template"];
         Ok(ControllerSurroundings {
             template,
@@ -125,7 +151,11 @@ impl<'a> ControllerSet<'a> {
 
     /// The manifests of the controllers as they remain after the migration.
     pub(super) async fn render_final(&self) -> Result<String, Failure> {
-        self.kubectl().render(&self.derive(None).await?).await
+        let mut objects = Vec::from(self.derive(None).await?);
+        if let Some(policy) = self.read_policy().await? {
+            objects.push(self.section.wrap_policy(&policy["spec"], &SetSnapshot::take(self.section).await?.set));
+        }
+        self.kubectl().render(&objects).await
     }
 
     async fn wait_for_pods(&self) -> Result<(), Failure> {
@@ -144,7 +174,17 @@ impl<'a> ControllerSet<'a> {
         let mut objects = self.derive(Some(SUPERVISOR)).await?;
         objects[STATEFUL_SET]["metadata"]["annotations"][TEMPORARY] =
             json!("zk2kraft removes this mark at the end of the migration");
-        self.setup.folder.write_nested(DURING_MIGRATION, self.kubectl().render(&objects).await?.as_bytes())?;
+        let policy = self.derive_policy(&objects[STATEFUL_SET]["spec"]["template"]).await?;
+        let manifest = self.kubectl().render(&[policy.as_slice(), &objects].concat()).await?;
+        self.setup.folder.write_nested(DURING_MIGRATION, manifest.as_bytes())?;
+
+        // This is a call of its own, because kubectl goes on after an object that is refused.
+        if let Some(policy) = policy {
+            self.kubectl().apply(&[policy]).await.map_err(|failure| {
+                failure
+                    .next("if you lack the right, apply the current role.yaml, as in docs/guides/kubernetes.md#rights")
+            })?;
+        }
         self.kubectl().apply(&objects).await?;
 
         let started = self.wait_for_pods().await;
@@ -160,6 +200,9 @@ impl<'a> ControllerSet<'a> {
         let others = ["service", "poddisruptionbudget", "statefulset"]
             .map(|kind| format!("{kind}/{}", self.section.name_controllers()));
         let mut names = self.name_claims();
+        if self.read_policy().await?.is_some() {
+            names.push(format!("networkpolicy/{}", self.section.name_policy()));
+        }
         names.extend(others);
         let arguments = ["delete", "--ignore-not-found"].into_iter().chain(names.iter().map(String::as_str));
         self.kubectl().run(&Vec::from_iter(arguments), b"").await?;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use checks::MachineFault;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::controller_pod::{NODE_KEY, ZONE_KEY};
-use super::selectors::is_selected;
+use super::network_policy::find_unmatched;
 use super::{list, text};
 use crate::file_names::POD_TEMPLATE_FILE;
 
@@ -20,6 +20,7 @@ pub(super) struct ControllerSurroundings<'a> {
     pub(super) pods: &'a [Value],
     /// The nodes that those pods run on; `None` without the permission to read nodes.
     pub(super) nodes: Option<&'a [Value]>,
+    /// The NetworkPolicies to judge them by.
     pub(super) policies: &'a [Value],
     /// The labels of the brokers' pods.
     pub(super) broker_labels: &'a Value,
@@ -74,14 +75,8 @@ impl ControllerSurroundings<'_> {
     }
 
     fn judge_policies(&self) -> Option<MachineFault> {
-        let protects = |policy: &&Value, labels: &Value| {
-            list(&policy["spec"]["policyTypes"]).any(|kind| kind == "Ingress")
-                && is_selected(labels, &policy["spec"]["podSelector"])
-        };
-        if self.policies.iter().any(|policy| protects(&policy, &self.template["metadata"]["labels"])) {
-            return None;
-        }
-        let policy = self.policies.iter().find(|policy| protects(policy, self.broker_labels))?;
+        let brokers = json!({"metadata": {"labels": self.broker_labels}});
+        let policy = find_unmatched(self.policies, &brokers, self.template)?;
         Some(describe_exposure(
             format!(
                 "the NetworkPolicy {} protects the brokers, and none protects the controllers",
@@ -104,8 +99,6 @@ impl ControllerSurroundings<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     /// Each place is a pod's node, which is empty while the pod is pending, and its zone, which is empty if it has none.

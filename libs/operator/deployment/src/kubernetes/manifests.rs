@@ -190,7 +190,7 @@ impl StatefulSetSection {
     }
 
     /// The labels by which a NetworkPolicy can admit the controllers.
-    fn label_controllers(&self) -> Value {
+    pub(super) fn label_controllers(&self) -> Value {
         json!({"app.kubernetes.io/name": self.name_controllers()})
     }
 

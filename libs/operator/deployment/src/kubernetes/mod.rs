@@ -5,7 +5,8 @@
 //!   that manage them. These three are pure;
 //! - [`BrokerPods`] reads and restarts the brokers for `rollout`, and `inspection` has its checks;
 //! - [`ControllerSet`] creates pods in which controllers are installed as on any machine;
-//! - `controller_pod` drafts the template of those pods, and `exposure` judges where they run. Both are pure;
+//! - `controller_pod` drafts the template of those pods, `network_policy` derives who may reach them, and `exposure`
+//!   judges where they run. All three are pure;
 //! - `ending` writes what the operator keeps: the `shared_files` for all brokers, and the changes to the Helm `chart`;
 //! - `smoke_test` runs a pod of the new image, and `setup` discovers the StatefulSet for `init`.
 
@@ -21,6 +22,7 @@ mod inspection;
 mod kubectl;
 mod managers;
 mod manifests;
+mod network_policy;
 mod pod_line;
 mod selectors;
 mod setup;

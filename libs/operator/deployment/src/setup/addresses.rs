@@ -6,7 +6,7 @@ use kafka_config::{ConfigError, parse_host_port, split_address};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
 
-use super::migration_file::{ControllerPort, MigrationFile};
+use super::migration_file::{ControllerPort, ControllersSection, MigrationFile};
 use crate::machine::is_shell_safe;
 
 /// The names of the two ports that are not Kafka listeners. Listener names are in upper case.
@@ -29,6 +29,20 @@ enum AddressList {
     InOrderOfHosts(Vec<String>),
 }
 
+impl ControllersSection {
+    /// What the controller on this machine binds, unless a listener has an exception.
+    pub(crate) fn bound_host(&self, host: &str) -> String {
+        self.listen_host.clone().unwrap_or_else(|| self.address_or_name(host))
+    }
+
+    fn address_or_name(&self, host: &str) -> String {
+        match self.ip_addresses.get(host) {
+            Some(address) => address.to_string(),
+            None => host.to_owned(),
+        }
+    }
+}
+
 impl MigrationFile {
     /// The name of each of a controller's listeners, with its usual port.
     pub(crate) fn list_listeners(&self) -> impl Iterator<Item = (&str, u16)> {
@@ -44,12 +58,15 @@ impl MigrationFile {
 
     /// The address that controller `id` binds for this listener.
     pub(crate) fn bound_address(&self, listener: &str, id: NodeId) -> String {
-        self.find_address(listener, id, |addresses| addresses.listen.as_ref(), self.controllers.listen_host.as_deref())
+        self.find_address(listener, id, |addresses| addresses.listen.as_ref(), |host| self.controllers.bound_host(host))
     }
 
     /// The address at which others reach controller `id` for this listener.
     pub fn advertised_address(&self, listener: &str, id: NodeId) -> String {
-        self.find_address(listener, id, |addresses| addresses.advertise.as_ref(), None)
+        // The quorum keeps the names, which are in its certificates. No controller connects to itself there.
+        let usual_host =
+            |host: &str| if listener == QUORUM { host.to_owned() } else { self.controllers.address_or_name(host) };
+        self.find_address(listener, id, |addresses| addresses.advertise.as_ref(), usual_host)
     }
 
     /// The advertised addresses of all controllers for this listener.
@@ -68,7 +85,7 @@ impl MigrationFile {
         listener: &str,
         id: NodeId,
         select: fn(&ListenerAddresses) -> Option<&AddressList>,
-        usual_host: Option<&str>,
+        usual_host: impl Fn(&str) -> String,
     ) -> String {
         let (index, (_, host)) =
             self.controllers.members().enumerate().find(|(_, (member, _))| *member == id).unwrap_or((0, (id, "")));
@@ -78,7 +95,7 @@ impl MigrationFile {
             Some(AddressList::InOrderOfHosts(all)) => {
                 all.get(index).map(|address| address.replace("{host}", host)).unwrap_or_default()
             }
-            None => format!("{}:{port}", usual_host.unwrap_or(host)),
+            None => format!("{}:{port}", usual_host(host)),
         }
     }
 
@@ -88,6 +105,9 @@ impl MigrationFile {
             return Err(ConfigError::new(
                 "controllers.listen_host: write a host name or an IPv4 address, such as 0.0.0.0",
             ));
+        }
+        if let Some(host) = controllers.ip_addresses.keys().find(|host| !controllers.hosts.contains(host)) {
+            return Err(ConfigError::new(format!("controllers.ip_addresses: {host:?} is not in controllers.hosts")));
         }
         for (name, ListenerAddresses { listen, advertise }) in &controllers.addresses {
             let wrong = |why: &str| Err(ConfigError::new(format!("controllers.addresses.{name}: {why}")));
@@ -144,6 +164,18 @@ mod tests {
             .map(|name| [file.bound_address(name, id), file.advertised_address(name, id)]);
         assert_eq!(found, [["b:1", "b:9090"], ["0.0.0.0:9092", "b:9092"], ["10.0.0.1:2", "lb:4"]]);
         assert!(file.advertised_hosts(id).iter().eq(["b", "lb"]));
+    }
+
+    #[test]
+    fn an_address_takes_the_place_of_a_name_that_its_own_machine_has_on_the_loopback_interface() {
+        let mut file = example();
+        file.controllers.ip_addresses.insert("b".into(), [10, 0, 0, 6].into());
+        let file = MigrationFile::parse(&file.text()).unwrap();
+        let find = |name, id| [file.bound_address(name, NodeId(id)), file.advertised_address(name, NodeId(id))];
+        assert_eq!(find(QUORUM, 3001), ["10.0.0.6:9090", "b:9090"]);
+        assert_eq!(find("CONTROLLER", 3001), ["10.0.0.6:9093"; 2]);
+        assert_eq!(find("CONTROLLER", 3000), ["a:9093"; 2]);
+        assert!(parse("ip_addresses = { d = \"10.0.0.6\" }").is_err());
     }
 
     #[test]

@@ -7,7 +7,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::BrokerFacts;
+use checks::{BrokerFacts, BrokerProtection};
 use kafka_common::LOGIN_PRINCIPAL_TYPE;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
 use kafka_config::cluster_settings::{ClusterSettings, ConfigFix, MismatchKind, SettingOwner, compare, role_of};
@@ -42,6 +42,7 @@ pub struct ControllerDraft<'a> {
     broker: &'a BrokerConfig,
     jaas: &'a JaasSections,
     broker_settings: BrokerSettings,
+    is_any_broker_protected: bool,
     /// The lines for the controllers.
     pub settings: DraftSettings,
     /// Files for the folder of secrets, by name.
@@ -69,10 +70,12 @@ const TLS_POLICY: [&str; 3] = ["ssl.enabled.protocols", "ssl.protocol", "ssl.cip
 impl<'a> ControllerDraft<'a> {
     /// Derives the settings for connecting to ZooKeeper and the brokers, and for serving their listeners.
     pub fn of(broker: &'a BrokerConfig, jaas: &'a JaasSections) -> Self {
+        let broker_settings = BrokerSettings::of(broker.all());
         let mut draft = Self {
             broker,
             jaas,
-            broker_settings: BrokerSettings::of(broker.all()),
+            is_any_broker_protected: BrokerProtection::of(&broker_settings).is_some(),
+            broker_settings,
             settings: DraftSettings::default(),
             files: BTreeMap::new(),
             authorities: BTreeMap::new(),
@@ -92,6 +95,16 @@ impl<'a> ControllerDraft<'a> {
     /// The name of the listener at which brokers reach each other.
     pub fn inter_broker_listener(&self) -> String {
         self.broker_settings.inter_broker_listener()
+    }
+
+    /// Whether the broker binds all addresses of its machine for every listener that the controllers stand in for.
+    pub fn binds_all_addresses(&self) -> bool {
+        self.listeners.keys().all(|name| self.broker_settings.bound_host(name).is_none())
+    }
+
+    /// Whether the controllers have a keytab. Its principal has a host's name, so they can't be reached by an address.
+    pub fn uses_kerberos(&self) -> bool {
+        self.settings.public().keys().any(|key| key.ends_with("gssapi.sasl.jaas.config"))
     }
 
     fn protocol_of(&self, listener: &str) -> SecurityProtocol {
@@ -199,7 +212,8 @@ impl<'a> ControllerDraft<'a> {
             } else if has_any_login && !self.broker_settings.has_login_at(&name) {
                 format!(
                     "it has no login, so the network must be what protects it. If that protects the controllers too, add \"{name}\" = \"{protocol}\" \
-                     to brokers.listeners"
+                     to brokers.listeners, and {name} to {}",
+                    keys::FIREWALLED_LISTENERS
                 )
             } else {
                 self.notes.extend(self.broker_settings.translated_address(&name).map(|address| {

@@ -1,6 +1,7 @@
 //! The format of `zk2kraft.toml`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::controller_config::keys;
@@ -68,6 +69,9 @@ pub struct ControllersSection {
     pub first_port: u16,
     /// The host that they bind, if it differs from their name in `hosts`.
     pub listen_host: Option<String>,
+    /// By the name in `hosts`, the address that a controller binds and gives to brokers and clients in place of it.
+    #[serde(default)]
+    pub ip_addresses: BTreeMap<String, Ipv4Addr>,
     /// The exceptions to their hosts and ports, by the name of the listener.
     #[serde(default)]
     pub addresses: BTreeMap<String, ListenerAddresses>,
@@ -288,6 +292,7 @@ impl ControllersSection {
             first_id,
             first_port,
             listen_host: None,
+            ip_addresses: BTreeMap::new(),
             addresses: BTreeMap::new(),
             listener: listener.to_owned(),
             protocol: protocol.to_string(),
@@ -304,6 +309,11 @@ impl ControllersSection {
     /// Each controller's id and host.
     pub fn members(&self) -> impl Iterator<Item = (NodeId, &str)> {
         (i32::from(self.first_id)..).map(NodeId).zip(self.hosts.iter().map(String::as_str))
+    }
+
+    /// Sets the protocol of their own listener.
+    pub fn set_protocol(&mut self, protocol: SecurityProtocol) {
+        self.protocol = protocol.to_string();
     }
 
     /// The added options of Kafka's controller on this machine.
@@ -588,6 +598,13 @@ impl MigrationFile {
             ""
         };
         let listen_host = line("", "listen_host", &controllers.listen_host);
+        let pairs = controllers.ip_addresses.iter().map(|(host, address)| format!("{} = \"{address}\"", quoted(host)));
+        let ip_addresses = match Vec::from_iter(pairs).join(", ").as_str() {
+            "" => String::new(),
+            pairs => format!(
+                "# They listen at these addresses, and brokers and clients connect to them.\nip_addresses = {{ {pairs} }}\n"
+            ),
+        };
 
         let render_statefulset = |section: &StatefulSetSection| {
             let StatefulSetSection { context, namespace, name, container, image, storage, .. } = section;
@@ -626,7 +643,7 @@ hosts = [{}]
 first_id = {}
 # This port is for each other. The next are for metrics, for brokers on ZooKeeper, for brokers in KRaft mode, and for each listener of clients.
 first_port = {}
-{listen_host}listener = {}
+{listen_host}{ip_addresses}listener = {}
 protocol = {}
 directory = {}
 data_directory = {}

@@ -3,7 +3,7 @@
 //!
 //! - `migration_file` is that file, and `controller_file` derives each controller's configuration from it;
 //! - `broker_machine` reads how a broker is configured, and `draft` derives the controllers' settings from that;
-//! - `certificates` creates the controllers' TLS certificates;
+//! - `listening` chooses the controllers' addresses, and `certificates` creates their TLS certificates;
 //! - `folder` keeps all this on disk, and `migration_setup` has the [`MigrationSetup`] that other verbs work with;
 //! - `recovery` rebuilds a lost folder from the controllers' machines.
 
@@ -13,6 +13,7 @@ mod certificates;
 mod controller_file;
 mod draft;
 mod folder;
+mod listening;
 mod migration_file;
 mod migration_setup;
 mod recovery;
@@ -22,6 +23,7 @@ pub use self::broker_machine::{BrokerIdentity, BrokerMachine, FoundRelease};
 pub use self::controller_file::SECRETS;
 pub use self::draft::ControllerDraft;
 pub use self::folder::MigrationFolder;
+pub use self::listening::choose_listening;
 #[cfg(any(test, feature = "testkit"))]
 pub use self::migration_file::example_file;
 pub use self::migration_file::{

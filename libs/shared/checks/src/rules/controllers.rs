@@ -62,11 +62,11 @@ pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
     ]
 }
 
-fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
+pub(super) fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
     controllers.protocol_at(listener).sasl || controllers.file.has_mtls_at(listener)
 }
 
-fn listener_subject(name: &str) -> FindingSubject {
+pub(super) fn listener_subject(name: &str) -> FindingSubject {
     FindingSubject::Other(format!("listener {name}"))
 }
 
@@ -101,7 +101,8 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     );
     let remedy = format!(
         "give it SASL in listener.security.protocol.map, as in docs/tutorial.md, or SSL and ssl.client.auth=required; or, if only \
-         brokers and controllers can reach that port, write {own_listener}:PLAINTEXT there"
+         brokers and controllers can reach that port, write {own_listener}:PLAINTEXT there, and add {own_listener} to {}",
+        keys::FIREWALLED_LISTENERS
     );
     vec![Finding::new(Code::ControllerListenerOpen, listener_subject(own_listener), cause, remedy)]
 }
@@ -138,7 +139,7 @@ fn relays_where(
 
 /// Whether other machines may reach a relay, because it is not bound only to loopback addresses. A host that can't be
 /// resolved here counts as reachable, because other machines may be able to resolve it.
-fn is_reachable(controllers: &ControllerFacts, relay: &str) -> bool {
+pub(super) fn is_reachable(controllers: &ControllerFacts, relay: &str) -> bool {
     let is_local = |addresses: &Vec<IpAddr>| !addresses.is_empty() && addresses.iter().all(IpAddr::is_loopback);
     controllers.relay_hosts.get(relay).is_none_or(|hosts| !hosts.values().all(is_local))
 }
@@ -200,22 +201,6 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
         Finding::new(Code::RelayExposed, listener_subject(name), cause, remedy)
     };
     relays_where(facts, is_joined).filter(|name| !controllers.firewalled.contains(*name)).map(finding).collect()
-}
-
-/// Warns of relays without a login in a cluster whose other listeners have one. A firewall may protect that listener at
-/// the brokers, which we can't see, but it would not cover the relay.
-pub(super) fn open_relays(facts: &ClusterFacts) -> Vec<Finding> {
-    let is_open = |broker: &BrokerSettings, name: &str| {
-        !broker.has_login_at(name) && broker.listeners().any(|(other, _)| broker.has_login_at(&other.to_uppercase()))
-    };
-    let cause = "unlike other listeners it has no login, and the controllers will serve it at their own addresses";
-    let remedy = format!(
-        "with a firewall, let only those hosts reach that port of the controllers that can reach it at the brokers; the same goes for \
-         the controllers' own listener if that has no login. Then name it in {}",
-        keys::FIREWALLED_LISTENERS
-    );
-    let open = relays_where(facts, is_open).filter(|name| !facts.controllers.firewalled.contains(*name));
-    open.map(|name| Finding::new(Code::RelayOpen, listener_subject(name), cause, &remedy)).collect()
 }
 
 /// Finds relays that lack the address translation that the brokers have at that listener. Brokers direct their clients
@@ -459,7 +444,9 @@ mod tests {
             }
             facts.controllers.firewalled.extend(is_firewalled.then(|| "PLAINTEXT".to_owned()));
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
-            let found = [exposed_relays(&facts), joined_networks(&facts), open_relays(&facts)].concat();
+            let found =
+                [exposed_relays(&facts), joined_networks(&facts), crate::rules::wider_access::open_relays(&facts)]
+                    .concat();
             assert_eq!(found.first().map(|finding| finding.code), expected, "{listeners}, {addresses:?}");
         }
     }

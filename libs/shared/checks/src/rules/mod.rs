@@ -14,6 +14,7 @@ mod partitions;
 mod plugins;
 mod shared_settings;
 mod transactions;
+mod wider_access;
 mod zookeeper;
 
 pub use self::broker_files::HOW_TO_RESTORE;
@@ -50,8 +51,8 @@ pub enum CheckOccasion {
 type CheckRule = fn(&ClusterFacts) -> Vec<Finding>;
 
 /// Each rule, with the source of its facts and the occasions on which it is applied. A rule without an occasion runs
-/// only in [`check_all`], either because the copy or the claim refuses the same fault by itself, or because its
-/// findings block nothing.
+/// only in [`check_all`], which every migration passes before its takeover. The copy or the claim refuses the same
+/// fault by itself, or its findings block nothing, or they concern a choice that a running controller can't undo.
 const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
     use CheckOccasion::{FirstStart, HandOver, InCharge, Launch, Permit, Report, Restart, Start, Takeover};
     use FactSource::{
@@ -66,7 +67,6 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
         (controllers::exposed_relays, Settings, &[Takeover, InCharge]),
         (controllers::joined_networks, Settings, &[Takeover, InCharge]),
         (controllers::password_in_clear, Settings, &[]),
-        (controllers::open_relays, Settings, &[]),
         (controllers::untranslated_relays, Settings, &[]),
         (controllers::uncertified_host, ControllerFile, &[FirstStart, HandOver]),
         (controllers::missing_authorizer, AccessControl, &[Start]),
@@ -75,6 +75,9 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
         (controllers::refused_keytabs, ControllerFile, &[FirstStart]),
         (controllers::missing_files, ControllerFile, &[]),
         (controllers::unchecked_files, ControllerFile, &[]),
+        (wider_access::open_relays, Settings, &[]),
+        (wider_access::open_own_listener, Settings, &[]),
+        (wider_access::wider_addresses, Settings, &[]),
         (plugins::unaccepted_classes, ControllerFile, &[FirstStart, Takeover]),
         (plugins::missing_broker_users, ControllerFile, &[FirstStart, Takeover]),
         (zookeeper::ownerless_registrations, Registrations, &[Launch]),

@@ -1,13 +1,14 @@
-//! Makes the controllers' own listener as secure as the inter-broker listener. It stays after the migration.
+//! Makes the controllers' own listener as secure as the brokers are. It stays after the migration.
 //!
 //! | between brokers | at the controllers |
 //! | --- | --- |
-//! | no login, and no authorizer | the same |
+//! | no login at any listener, no authorizer, and no host kept out | the same |
 //! | Kerberos | Kerberos |
-//! | any other login, or only an authorizer | PLAIN, because Kafka's controllers can't use SCRAM among themselves |
+//! | any other login, or none but one of those protections | PLAIN, because Kafka's controllers can't use SCRAM among themselves |
 //! | TLS | TLS with the same versions and suites, which asks for certificates if the brokers do |
 //! | no TLS, and no password in clear text | TLS all the same, if the login is PLAIN |
 
+use checks::{BrokerFacts, BrokerProtection};
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys;
 use kafka_config::jaas::{self, LoginModule};
@@ -27,12 +28,14 @@ const PASSWORD_DIGITS: usize = 48;
 const NAME_SUFFIX_DIGITS: usize = 8;
 
 impl ControllerDraft<'_> {
-    /// The protocol of the controllers' own listener. It uses SASL if the brokers authenticate each other, or have an
-    /// authorizer.
+    /// The protocol of the controllers' own listener. It uses SASL if the brokers protect themselves in any way that
+    /// their settings show.
     pub fn own_protocol(&self) -> SecurityProtocol {
         let inter_broker = self.inter_broker_listener();
         let protocol = self.protocol_of(&inter_broker);
-        let sasl = self.broker_settings.has_login_at(&inter_broker) || self.broker.get(AUTHORIZER).is_some();
+        let sasl = self.is_any_broker_protected
+            || self.broker_settings.has_login_at(&inter_broker)
+            || self.broker.get(AUTHORIZER).is_some();
 
         // PLAIN sends the password itself, so it gets TLS, unless the brokers already send theirs in the same way.
         let uses_plain = sasl && !self.uses_kerberos_between_brokers();
@@ -40,6 +43,18 @@ impl ControllerDraft<'_> {
             protocol.sasl && matches!(self.broker.get(INTER_BROKER_MECHANISM), Some("PLAIN" | OAUTHBEARER));
         let needs_tls_for_passwords = uses_plain && !brokers_send_passwords;
         SecurityProtocol { tls: protocol.tls || needs_tls_for_passwords, sasl }
+    }
+
+    /// Gives the controllers' own listener a login for a protection that only the running brokers show, such as a
+    /// dynamic config. Returns whether its protocol has changed.
+    pub fn match_protection(&mut self, brokers: &BrokerFacts) -> bool {
+        let before = self.own_protocol();
+        self.is_any_broker_protected |= brokers.settings.values().any(|broker| BrokerProtection::of(broker).is_some());
+        let has_changed = self.own_protocol() != before;
+        if has_changed {
+            self.secure_own_listener();
+        }
+        has_changed
     }
 
     fn uses_kerberos_between_brokers(&self) -> bool {

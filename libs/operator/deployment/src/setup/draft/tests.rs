@@ -95,9 +95,10 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
         facts.zookeeper.guarded_resource = broker.get(AUTHORIZER).map(|_| "a topic".to_owned());
         facts.brokers.files.push(BrokerFile { name: "file".into(), config: broker.clone() });
-        // These files are too short for a broker to start with.
+        // These files are too short for a broker to start with, and only the operator can know of a firewall.
         let is_meant = |finding: &checks::Finding| {
-            finding.severity == Severity::Blocker && finding.code != Code::BrokerConfigRefused
+            finding.severity == Severity::Blocker
+                && ![Code::BrokerConfigRefused, Code::RelayOpen].contains(&finding.code)
         };
         assert_eq!(check_all(&facts).into_iter().filter(is_meant).collect::<Vec<_>>(), [], "{text}");
         let logs_in = draft.protocol_of(&draft.inter_broker_listener()).sasl;
@@ -199,6 +200,12 @@ fn the_controllers_listener_is_as_strong_as_the_one_between_brokers() {
     for (between, more, protocol, lines) in [
         ("PLAINTEXT", "", "PLAINTEXT", ""),
         ("PLAINTEXT", ACLS, "SASL_SSL", own_authority),
+        ("PLAINTEXT", "listeners=PLAINTEXT://:1,SASL_PLAINTEXT://:2", "SASL_SSL", own_authority),
+        ("PLAINTEXT", "listeners=PLAINTEXT://:1,SSL://:2\nssl.client.auth=required", "SASL_SSL", own_authority),
+        ("PLAINTEXT", "listeners=PLAINTEXT://:1,SSL://:2", "PLAINTEXT", ""),
+        ("PLAINTEXT", "max.connections.per.ip=0", "SASL_SSL", own_authority),
+        ("PLAINTEXT", "max.connections.per.ip.overrides=10.0.0.7:0", "SASL_SSL", own_authority),
+        ("SSL", "listeners=SSL://:1,SASL_SSL://:2", "SASL_SSL", "sasl.enabled.mechanisms=PLAIN"),
         ("SASL_PLAINTEXT", plain, "SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN"),
         ("SASL_PLAINTEXT", scram, "SASL_SSL", own_authority),
         (
@@ -219,6 +226,19 @@ fn the_controllers_listener_is_as_strong_as_the_one_between_brokers() {
             assert_eq!(draft.settings.get(&key_at("CONTROLLER", key)), Some(value), "{between} {more}");
         }
     }
+}
+
+#[test]
+fn a_protection_that_only_a_running_broker_shows_counts_too() {
+    let broker = BrokerConfig::parse("broker.id=1").unwrap();
+    let jaas = JaasSections::new();
+    let mut draft = ControllerDraft::of(&broker, &jaas);
+    let mut brokers = BrokerFacts::default();
+    assert!(!draft.match_protection(&brokers));
+    brokers.settings.insert(NodeId(2), BrokerSettings::of([("max.connections.per.ip", "0")]));
+    assert!(draft.match_protection(&brokers));
+    assert_eq!(draft.own_protocol().to_string(), "SASL_SSL");
+    assert!(draft.settings.get("listener.name.controller.ssl.keystore.location").is_some());
 }
 
 #[test]
