@@ -11,7 +11,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::pem::{Error as PemError, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// The error for an unusable file.
@@ -19,14 +19,43 @@ pub fn unusable(file: &Path, reason: impl Display) -> Error {
     Error::not_applied(ErrorKind::Invalid, format!("{} can't be used for TLS: {reason}", file.display()))
 }
 
+/// The dashes before and after the label of a section.
+const DASHES: &str = "-----";
+
+/// Puts each BEGIN and END marker on a line of its own, as the parsers for Rust require. Kafka also accepts a section
+/// that has lost its line breaks, or is indented.
+pub fn separate_markers(text: &str) -> String {
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let mut separated = String::new();
+    for part in lines.flat_map(|line| line.split(DASHES)) {
+        let dashes = if part.starts_with("BEGIN ") || part.starts_with("END ") { DASHES } else { "" };
+        separated.extend([dashes, part, dashes, "\n"]);
+    }
+    separated
+}
+
+fn read_text(file: &Path) -> Result<String> {
+    let bytes = std::fs::read(file).map_err(|error| unusable(file, error))?;
+    Ok(separate_markers(&String::from_utf8_lossy(&bytes)))
+}
+
+/// The library's own message is never shown, because it quotes the file.
+fn explain(error: &PemError) -> &'static str {
+    match error {
+        PemError::MissingSectionEnd { .. } => "a BEGIN line has no matching END line",
+        PemError::Base64Decode(_) => "the text between a BEGIN line and its END line is not base64",
+        _ => "it is not a well-formed PEM file",
+    }
+}
+
 /// The certificates in a file, in their order; at least one.
 ///
 /// # Errors
 /// `Invalid`: the file can't be read, is malformed, or has no certificate.
 pub fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let certificates = CertificateDer::pem_file_iter(file).map_err(|error| unusable(file, error))?;
-    let certificates =
-        certificates.collect::<std::result::Result<Vec<_>, _>>().map_err(|error| unusable(file, error))?;
+    let text = read_text(file)?;
+    let certificates = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<std::result::Result<Vec<_>, _>>();
+    let certificates = certificates.map_err(|error| unusable(file, explain(&error)))?;
     if certificates.is_empty() {
         return Err(unusable(file, "there is no certificate in it"));
     }
@@ -50,20 +79,22 @@ pub fn read_authorities(file: &Path) -> Result<Arc<RootCertStore>> {
 /// # Errors
 /// `Invalid`: the file can't be read, or has no private key that is usable.
 pub fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>> {
-    PrivateKeyDer::from_pem_file(file).map_err(|error| {
-        if has_encrypted_key(file) {
+    let text = read_text(file)?;
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
+        if has_encrypted_key(&text) {
             let remedy = "decrypt it with `openssl pkey -in KEY -out PLAIN` and restrict that file's permissions";
             return unusable(file, format!("its private key is encrypted, which can't be read here: {remedy}"));
         }
-        unusable(file, error)
+        match error {
+            PemError::NoItemsFound => unusable(file, "there is no private key in it"),
+            other => unusable(file, explain(&other)),
+        }
     })
 }
 
-/// Whether the file has the header of an encrypted key, in PKCS #8 or in OpenSSL's older format.
-fn has_encrypted_key(file: &Path) -> bool {
-    let Ok(bytes) = std::fs::read(file) else { return false };
-    let headers: [&[u8]; 2] = [b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED"];
-    headers.iter().any(|header| bytes.windows(header.len()).any(|window| window == *header))
+/// Whether the text has the header of an encrypted key, in PKCS #8 or in OpenSSL's older format.
+pub fn has_encrypted_key(text: &str) -> bool {
+    text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED")
 }
 
 /// The only cryptography provider of this program. It is passed to rustls explicitly, because another crate may add a

@@ -337,35 +337,39 @@ async fn establish(
     session: Option<zk::SessionInfo>,
 ) -> Result<zk::Client, EstablishError> {
     let servers = match generation {
-        ServerGeneration::Current | ServerGeneration::V3_5 => config.connect.to_string(),
+        ServerGeneration::Current | ServerGeneration::V3_5 => {
+            Vec::from_iter(config.connect.servers().iter().map(ToString::to_string)).join(",")
+        }
         ServerGeneration::V3_4 => translator::listen(&config.connect).await.map_err(|error| {
             EstablishError::Config(format!("ZooKeeper 3.4 needs a port of the loopback interface: {error}"))
         })?,
     };
     let deadline = Instant::now() + config.connection_timeout;
     let resumed = session.is_some();
-    let mut pause = RETRY_PAUSE;
-    let client = loop {
-        let attempt = connect_once(config, &servers, session.clone());
-        match timeout_at(deadline, attempt).await {
-            Err(_) => return Err(EstablishError::Timeout),
-            Ok(Ok(client)) => break client,
-            Ok(Err(AttemptError::Config(reason))) => return Err(EstablishError::Config(reason)),
-            Ok(Err(AttemptError::Zk(error))) => match error {
-                zk::Error::SessionExpired if resumed => return Err(EstablishError::Expired),
-                zk::Error::AuthFailed => return Err(EstablishError::AuthFailed(error.to_string())),
-                zk::Error::BadArguments(reason) => return Err(EstablishError::Config((*reason).to_owned())),
-                other => {
-                    tracing::debug!(servers = %config.connect, %other, "no ZooKeeper session yet");
-                    sleep_until(deadline.min(Instant::now() + pause)).await;
-                    pause = RETRY_PAUSE_MAX.min(pause * 2);
-                }
-            },
-        }
+    let attempt = async || match connect_once(config, &servers, session.clone()).await {
+        Ok(client) => Ok(Some(client)),
+        Err(AttemptError::Config(reason)) => Err(EstablishError::Config(reason)),
+        Err(AttemptError::Zk(error)) => match error {
+            zk::Error::SessionExpired if resumed => Err(EstablishError::Expired),
+            zk::Error::AuthFailed => Err(EstablishError::AuthFailed(error.to_string())),
+            zk::Error::BadArguments(reason) => Err(EstablishError::Config((*reason).to_owned())),
+            other => {
+                tracing::debug!(servers = %config.connect, %other, "no ZooKeeper session yet");
+                Ok(None)
+            }
+        },
     };
+    let client = retry_until(deadline, attempt).await?;
+
+    // The crate gets the chroot separately, because it would split a connect string at the commas in a chroot too.
+    let chroot = config.connect.chroot();
+    if chroot.is_empty() {
+        return Ok(client);
+    }
+    let client = client.chroot(chroot).map_err(|_| EstablishError::Config("the chroot is not a valid path".into()))?;
 
     // If the chroot is missing, every path fails with "no such node", so check it now.
-    if resumed || config.connect.chroot().is_empty() {
+    if resumed {
         return Ok(client);
     }
     match timeout_at(deadline, client.check_stat("/")).await {
@@ -379,6 +383,25 @@ async fn establish(
         }
         // We may not read it, or the connection is lost again: later requests will report that.
         Ok(Ok(Some(_)) | Err(_)) => Ok(client),
+    }
+}
+
+/// Repeats `attempt`, with a growing pause, until it returns a value or an error, or the deadline has passed.
+async fn retry_until<T>(
+    deadline: Instant,
+    mut attempt: impl AsyncFnMut() -> Result<Option<T>, EstablishError>,
+) -> Result<T, EstablishError> {
+    let mut pause = RETRY_PAUSE;
+    loop {
+        if let Some(value) = timeout_at(deadline, attempt()).await.map_err(|_| EstablishError::Timeout)?? {
+            return Ok(value);
+        }
+        sleep_until(deadline.min(Instant::now() + pause)).await;
+        // A timeout only ends an attempt that waits, and without a route each attempt fails at once.
+        if Instant::now() >= deadline {
+            return Err(EstablishError::Timeout);
+        }
+        pause = RETRY_PAUSE_MAX.min(pause * 2);
     }
 }
 
@@ -433,4 +456,20 @@ fn to_open_error(error: EstablishError, config: &ZkClientConfig) -> OpenError {
         EstablishError::Config(reason) => ConnectError::Config(format!("ZooKeeper at {servers}: {reason}")),
     };
     OpenError::Connect(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn attempts_that_fail_without_waiting_end_at_the_deadline() {
+        let mut attempts = 0;
+        let fail_at_once = async || {
+            attempts += 1;
+            Ok(if attempts < 1000 { None } else { Some(()) })
+        };
+        let outcome = retry_until(Instant::now() + Duration::from_secs(2), fail_at_once).await;
+        assert_eq!((matches!(outcome, Err(EstablishError::Timeout)), attempts), (true, 5));
+    }
 }

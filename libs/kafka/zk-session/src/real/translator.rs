@@ -27,7 +27,7 @@ const MULTI: i32 = 14;
 const CREATE_2: i32 = 15;
 const REMOVE_WATCHES: i32 = 18;
 
-/// Starts a proxy for each server, and returns a connect string with the proxies' addresses.
+/// Starts a proxy for each server, and returns the proxies' addresses, separated by commas.
 pub(super) async fn listen(connect: &ConnectString) -> io::Result<String> {
     let mut addresses = Vec::new();
     for server in connect.servers() {
@@ -41,7 +41,7 @@ pub(super) async fn listen(connect: &ConnectString) -> io::Result<String> {
             }
         });
     }
-    Ok(format!("{}{}", addresses.join(","), connect.chroot()))
+    Ok(addresses.join(","))
 }
 
 async fn proxy_connection(mut client: TcpStream, ServerAddress { host, port }: ServerAddress) -> io::Result<()> {

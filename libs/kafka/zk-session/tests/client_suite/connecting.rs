@@ -10,7 +10,7 @@ use zk_session::config::{TlsFiles, ZkClientConfig};
 use zk_session::real::ZooKeeperConnector;
 use zk_session::{ConnectError, ZkConnector};
 
-use crate::{config, connect, run, session, shared_server};
+use crate::{config, connect, node, run, session, shared_server};
 
 async fn refusal(config: ZkClientConfig) -> ConnectError {
     match ZooKeeperConnector::new(config).connect().await {
@@ -105,6 +105,22 @@ fn a_session_is_found_behind_servers_that_are_down() {
         let address = format!("127.0.0.1:{},{}", closed_port(), server.address());
         let s = session(&address).await;
         s.exists("/").await.unwrap();
+    });
+}
+
+#[test]
+fn a_chroot_that_is_repeated_after_each_server_is_one_path_as_in_kafka() {
+    run(async {
+        let address = shared_server().await.address();
+        let name = zk_servers::unique_path();
+        let parent = format!("{name},{address}");
+        let chroot = format!("{parent}{name}");
+        let root = session(&address).await;
+        root.multi(vec![node(&parent), node(&chroot)]).await.unwrap();
+
+        let s = session(&format!("{address}{name},{address}{name}")).await;
+        s.multi(vec![node("/a")]).await.unwrap();
+        assert_eq!(root.get_children(&chroot).await.unwrap().names, ["a"]);
     });
 }
 

@@ -141,6 +141,10 @@ fn a_server_that_demands_a_certificate_gets_ours() {
         refusal(certificates.config(&address, "ca.pem", None), 5).await;
         let s = connect(&certificates.connector(&address, "ca.pem", Some("client.pem"))).await;
         s.multi(vec![node("/a")]).await.unwrap();
+
+        let on_one_line = std::fs::read_to_string(certificates.file("client.pem")).unwrap().replace('\n', " ");
+        std::fs::write(certificates.file("one-line.pem"), on_one_line).unwrap();
+        connect(&certificates.connector(&address, "ca.pem", Some("one-line.pem"))).await;
     });
 }
 
@@ -156,7 +160,10 @@ fn stores_that_are_no_usable_pem_are_refused_with_the_remedy() {
             certificates.folder.path(),
             &["pkcs8", "-topk8", "-in", "client.key", "-out", "encrypted.pem", "-passout", "pass:secret"],
         );
+        std::fs::write(certificates.file("damaged.pem"), "-----BEGIN PRIVATE KEY aHVudGVyMg==").unwrap();
         for (truststore, keystore, remedy) in [
+            ("damaged.pem", None, "damaged.pem: it is not a well-formed PEM file"),
+            ("ca.pem", Some("damaged.pem"), "damaged.pem: it is not a well-formed PEM file"),
             ("client.p12", None, "openssl pkcs12"),
             ("ca.key", None, "no valid tls trust anchor"),
             ("ca.pem", Some("client.p12"), "openssl pkcs12"),
