@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_registry::watched_czxid;
 use imbl::ordmap::DiffItem;
+use kafka_config::definitions::ConfigDefs;
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationState};
@@ -316,8 +317,8 @@ pub fn allows_unclean(image: &MetadataImage, place: TopicPartition, unclean: boo
     };
     let configured = topic.and_then(read).or_else(|| read(ConfigResource::broker(None)));
     match configured {
-        // Kafka does not trim the value either (`ConfigurationControlManager.uncleanLeaderElectionEnabledForTopic`).
-        Some(value) => value.eq_ignore_ascii_case("true"),
+        // ZooKeeper's controller ignores white space. Kafka's own don't, so the hand-over removes it.
+        Some(value) => ConfigDefs::topic().trim_value(UNCLEAN_ELECTION_ENABLE, &value).eq_ignore_ascii_case("true"),
         None => unclean,
     }
 }

@@ -152,8 +152,13 @@ impl std::fmt::Debug for ReferencedFiles {
 impl ReferencedFiles {
     /// Resolves the references to these files. All others stay.
     pub fn resolve(&self, properties: &Properties) -> Properties {
+        self.resolve_with_variables(properties, &BTreeMap::new())
+    }
+
+    /// Resolves the references to these files, and to these environment variables of the same machine.
+    pub fn resolve_with_variables(&self, properties: &Properties, variables: &BTreeMap<String, String>) -> Properties {
         let read = |path: &Path| self.0.get(path).cloned().ok_or_else(|| io::ErrorKind::NotFound.into());
-        resolve_with(properties, read, |_| None).properties
+        resolve_with(properties, read, |name| variables.get(name).cloned()).properties
     }
 }
 

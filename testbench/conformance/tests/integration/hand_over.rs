@@ -1,6 +1,8 @@
 //! A controller that was left behind at the hand-over to Apache Kafka's own controllers: it can join them once they
 //! lead, and gets everything that is in its log.
 
+mod padded_values;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

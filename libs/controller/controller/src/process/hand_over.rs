@@ -17,7 +17,7 @@ use data_directory::hand_over::{HandOverAssessment, HandOverFacts, assess_hand_o
 use decisions::ControllerResult;
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::kraft_mode::KafkaRelease;
-use kafka_config::kraft_mode::in_metadata::translate_all_configs;
+use kafka_config::kraft_mode::in_metadata::list_configs_for_hand_over;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -48,12 +48,11 @@ impl Controller {
         self.hand_over_with_progress(release, options, &reporter).await
     }
 
-    /// For each config that Kafka 4 has renamed, and so ignores, sets its replacements. That can't be done earlier,
-    /// because a broker before 3.6 that sees the new names would refuse every other change of that topic.
-    async fn set_renamed_configs(&self) -> Result<(), Failure> {
+    /// Rewrites the configs that the controllers of `release` would ignore or fail to parse. That can't be done earlier,
+    /// because a broker before 3.6 that sees a new name would refuse every other change of that topic.
+    async fn rewrite_configs(&self, release: KafkaRelease) -> Result<(), Failure> {
         let list_records = |image: &MetadataImage| -> Vec<_> {
-            let renamed = translate_all_configs(image).into_iter().filter(|config| config.is_renamed());
-            renamed.flat_map(|config| config.replacements).map(Into::into).collect()
+            list_configs_for_hand_over(image, release.target()).into_iter().map(Into::into).collect()
         };
         // If the hand-over is being repeated, the configs are already set, and writing would fail.
         if list_records(&self.log.image()).is_empty() {
@@ -61,9 +60,17 @@ impl Controller {
         }
         let decide = |image: &MetadataImage| Ok(ControllerResult { records: list_records(image), answer: () });
         self.writer.write(WriteClass::Settings, decide).await.map_err(|error| {
-            Failure::failed("the hand-over was not begun, because the configs that Kafka 4 has renamed could not be set, or only in part")
-                .why(error.to_string())
-                .next("run the same command again")
+            let failure = Failure::failed(
+                "the log was not handed over, because some configs could not be rewritten for Kafka's controllers",
+            )
+            .why(error.to_string());
+            if self.log.seal() == Some(QuorumSeal::HandOverBegun) {
+                return failure.next_by(
+                    OperatorAction::CallOffHandOver,
+                    "call off the hand-over that is under way, and begin it again",
+                );
+            }
+            failure.next("run the same command again")
         })
     }
 
@@ -137,9 +144,7 @@ impl Controller {
             return Ok(report(image.position().end_offset.0, reachable, left_behind));
         }
 
-        if release.is_4() {
-            self.set_renamed_configs().await?;
-        }
+        self.rewrite_configs(release).await?;
 
         // Lets a change that is under way finish.
         let _turn = self.write_locks.turn.lock().await;

@@ -144,6 +144,8 @@ fn unclean_leaders_are_for_topics_that_say_so() {
         (vec![unclean(4, "", "true")], Some(2)),
         (vec![unclean(4, "", "true"), unclean(2, "orders", "false")], None),
         (vec![unclean(2, "orders", "TRUE")], Some(2)),
+        (vec![unclean(2, "orders", "true ")], Some(2)),
+        (vec![unclean(4, "", " true\r")], Some(2)),
     ];
     for (configs, leader) in table {
         let now = settled(&then(&lost, &configs), None);

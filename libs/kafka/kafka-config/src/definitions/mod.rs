@@ -177,6 +177,18 @@ impl ConfigDefs {
         }
     }
 
+    /// A number or a boolean without the white space around it, and any other value as it is.
+    ///
+    /// Kafka ignores such white space when it validates a config, but its controllers parse some values again without
+    /// trimming them. They throw an exception at a `min.insync.replicas` of `"2 "`, and take `"true "` for false
+    /// (`ReplicationControlManager`, `ConfigurationControlManager`).
+    pub fn trim_value<'a>(&self, name: &str, value: &'a str) -> &'a str {
+        match self.resolve_name(name).and_then(|def| def.config_type.parse(value)) {
+            Some(ParsedValue::Boolean(_) | ParsedValue::Integer(_) | ParsedValue::Double(_)) => value::trim(value),
+            Some(ParsedValue::Text(_) | ParsedValue::List(_)) | None => value,
+        }
+    }
+
     /// Whether Kafka treats two values of a config as equal.
     pub(crate) fn are_values_equivalent(&self, name: &str, one: &str, other: &str) -> bool {
         // Strings are compared as lists, because Kafka 3.9 defines some lists as strings, for example `log.dirs`.

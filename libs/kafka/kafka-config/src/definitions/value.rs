@@ -92,7 +92,7 @@ impl ConfigType {
 }
 
 /// Removes what Java's `String.trim` removes: every character up to and including the space.
-fn trim(value: &str) -> &str {
+pub(super) fn trim(value: &str) -> &str {
     value.trim_matches(|character| character <= ' ')
 }
 

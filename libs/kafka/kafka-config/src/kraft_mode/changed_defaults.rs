@@ -2,6 +2,7 @@
 //!
 //! `testbench/conformance/tests/integration/config_defs.rs` checks the table against the definitions of 3.9 and 4.4.
 
+use super::oauth::allow_unverified_claims;
 use crate::{BrokerConfig, Properties};
 
 /// The reporter that publishes most of a broker's metrics over JMX.
@@ -91,7 +92,12 @@ pub const CHANGED_DEFAULTS: [ChangedDefault; 15] = [
     kept("remote.log.manager.copier.thread.pool.size", "-1", "10", OF_REMOTE_TASKS),
     kept("remote.log.manager.expiration.thread.pool.size", "-1", "10", OF_REMOTE_TASKS),
     kept(REMOTE_THREADS, OLD_REMOTE_THREADS, "2", "As before: by default Kafka 4 has two of these threads."),
-    adopted("sasl.oauthbearer.expected.audience", "null", "\"\"", "both mean that none is named"),
+    adopted(
+        "sasl.oauthbearer.expected.audience",
+        "null",
+        "\"\"",
+        "both mean that none is named; `oauth.rs` lets Kafka start without one",
+    ),
 ];
 
 impl BrokerConfig {
@@ -103,6 +109,7 @@ impl BrokerConfig {
                 new.set_with_comment(setting.name, value, comment);
             }
         }
+        allow_unverified_claims(new);
     }
 
     /// The value with which Kafka 4 behaves as Kafka 3 did, given the `written` one. `None` if no line is needed.

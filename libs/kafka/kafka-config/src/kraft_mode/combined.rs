@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use metadata_core::id::NodeId;
 
 use super::old_releases::derive_listeners;
-use super::{QuorumAddresses, VoterListener};
+use super::{QuorumAddresses, VoterListener, trim_values};
 use crate::controller_config::keys::{BROKER_SESSION, METADATA_LOG_DIR};
 use crate::{BrokerConfig, Properties, QuorumVoters, split_address};
 
@@ -42,6 +42,7 @@ impl BrokerConfig {
             node.set("process.roles", "broker,controller");
             node.set(BROKER_SESSION, self.kraft_session().as_millis());
             self.add_controllers_user(&mut node);
+            trim_values(&mut node);
         }
         node
     }

@@ -1,14 +1,15 @@
-//! Configs in the metadata that Kafka 4.x no longer knows, or for which it has raised the minimum.
+//! Configs in the metadata that Kafka 4.x no longer knows, or for which it has raised the minimum, and values that no
+//! controller of Kafka's can parse.
 //!
 //! Kafka 4.x silently ignores the first kind, so that, for example, a limit disappears. Brokers do not start if a topic
 //! has one of the second kind. (Tried with 4.4.0; names and ranges come from comparing the config definitions of 3.9.2
-//! and 4.4.0.) Both are converted here, so that Kafka behaves as before.
+//! and 4.4.0.) All are converted here, so that Kafka behaves as before.
 
 use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::record::ConfigRecord;
 
-use super::{LISTS, SEGMENT_BYTES_MIN, remove_empty_and_duplicates};
-use crate::definitions::ConfigRefusal;
+use super::{LISTS, SEGMENT_BYTES_MIN, TargetRelease, remove_empty_and_duplicates};
+use crate::definitions::{ConfigDefs, ConfigRefusal};
 
 /// The topic configs of Kafka 3.9 that Kafka 4 no longer knows. It ignores them in the metadata, and refuses a request that sets one.
 /// `testbench/conformance/tests/integration/config_defs.rs` checks the list against both releases.
@@ -70,6 +71,28 @@ impl ConfigChange {
 ///
 /// `is_set` says whether the same resource also has the config with a given name.
 pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<ConfigRecord>, Option<ConfigChange>) {
+    let Some(trimmed) = trim_config(&record) else { return translate_for_kafka_4(record, is_set) };
+    let trimming = ConfigChange {
+        resource: describe_resource(ConfigResourceType::from_code(record.resource_type), &record.resource_name),
+        name: record.name,
+        is_left_out: false,
+        what: "lost the white space around its value".to_owned(),
+    };
+    let (replacements, change) = translate_for_kafka_4(trimmed, is_set);
+    (replacements, change.or(Some(trimming)))
+}
+
+/// The config with its value [trimmed](ConfigDefs::trim_value); `None` if that changes nothing.
+fn trim_config(record: &ConfigRecord) -> Option<ConfigRecord> {
+    let value = record.value.as_deref()?;
+    let trimmed = ConfigDefs::of(ConfigResourceType::from_code(record.resource_type))?.trim_value(&record.name, value);
+    if trimmed == value { None } else { Some(ConfigRecord { value: Some(trimmed.to_owned()), ..record.clone() }) }
+}
+
+fn translate_for_kafka_4(
+    record: ConfigRecord,
+    is_set: impl Fn(&str) -> bool,
+) -> (Vec<ConfigRecord>, Option<ConfigChange>) {
     let kind = ConfigResourceType::from_code(record.resource_type);
     // Dynamic broker configs have the topic configs' names with a prefix.
     let prefix = match kind {
@@ -153,6 +176,19 @@ pub fn translate_all_configs(image: &MetadataImage) -> Vec<TranslatedConfig> {
     all
 }
 
+/// The configs to set before the controllers of `target` take over: values that they can parse, and for Kafka 4 the
+/// replacements of the configs that it has renamed. The list is empty once they are set.
+pub fn list_configs_for_hand_over(image: &MetadataImage, target: TargetRelease) -> Vec<ConfigRecord> {
+    let mut records = Vec::new();
+    for config in translate_all_configs(image) {
+        records.extend(trim_config(&config.original));
+        if target == TargetRelease::Kafka4 && config.is_renamed() {
+            records.extend(config.replacements);
+        }
+    }
+    records
+}
+
 /// Describes a resource that has configs, for messages.
 pub fn describe_resource(kind: ConfigResourceType, name: &str) -> String {
     match (kind, name) {
@@ -164,6 +200,8 @@ pub fn describe_resource(kind: ConfigResourceType, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use metadata_core::image::MetadataDelta;
+
     use super::*;
 
     fn config(kind: ConfigResourceType, name: &str, value: &str) -> ConfigRecord {
@@ -181,7 +219,13 @@ mod tests {
         use ConfigResourceType::{Broker, Topic};
         let min = "1048576";
         type Row<'a> = (ConfigResourceType, &'a str, &'a str, &'a [(&'a str, &'a str)], bool);
-        let rows: [Row<'_>; 13] = [
+        let rows: [Row<'_>; 19] = [
+            (Topic, "min.insync.replicas", "2 ", &[("min.insync.replicas", "2")], true),
+            (Broker, "min.insync.replicas", "\t2\r", &[("min.insync.replicas", "2")], true),
+            (Topic, "unclean.leader.election.enable", "TRUE ", &[("unclean.leader.election.enable", "TRUE")], true),
+            (Topic, "segment.bytes", " 14", &[("segment.bytes", min)], true),
+            (Broker, "ssl.key.password", "2 ", &[("ssl.key.password", "2 ")], false),
+            (Broker, "of.a.plugin", "2 ", &[("of.a.plugin", "2 ")], false),
             (Topic, "retention.ms", "5", &[("retention.ms", "5")], false),
             (Topic, "message.format.version", "2.4", &[], true),
             (Topic, "message.downconversion.enable", "false", &[], true),
@@ -214,6 +258,30 @@ mod tests {
                 made.iter().map(|config| (config.name.as_str(), config.value.as_deref().unwrap())).collect();
             assert_eq!(made, expected, "{name}={value}");
             assert_eq!(change.is_some(), changes, "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn the_hand_over_trims_values_for_either_release_and_renames_only_for_kafka_4() {
+        let [limit, before, after] =
+            ["difference", "before", "after"].map(|side| format!("log.message.timestamp.{side}.max.ms"));
+        let trimmed = [(limit.as_str(), "9"), ("min.insync.replicas", "2")];
+        for (target, expected) in [
+            (TargetRelease::Kafka3_9, &trimmed[..]),
+            (TargetRelease::Kafka4, &[trimmed[0], (&before, "9"), (&after, "9"), trimmed[1]]),
+        ] {
+            let to_record = |&(name, value): &(&str, &str)| config(ConfigResourceType::Broker, name, value);
+            let mut delta = MetadataDelta::new(&MetadataImage::empty());
+            for copied in [(limit.as_str(), "9 "), ("log.segment.bytes", "14"), ("min.insync.replicas", "2 ")] {
+                delta.replay(&to_record(&copied).into()).unwrap();
+            }
+
+            let records = list_configs_for_hand_over(delta.image(), target);
+            assert_eq!(records, Vec::from_iter(expected.iter().map(to_record)), "{target}");
+            for record in records {
+                delta.replay(&record.into()).unwrap();
+            }
+            assert_eq!(list_configs_for_hand_over(delta.image(), target), [], "{target}");
         }
     }
 

@@ -107,6 +107,7 @@ impl BrokerConfig {
         self.add_shared_settings(&mut controller, quorum);
         controller.set(BROKER_SESSION, self.kraft_session().as_millis());
         self.add_controllers_user(&mut controller);
+        oauth::allow_unverified_claims(&mut controller);
         controller
     }
 
@@ -120,10 +121,11 @@ impl BrokerConfig {
         }
     }
 
-    /// The settings that KRaft still has, with their current names and values.
+    /// The settings that KRaft still has, with their current names, and with values that a controller can parse.
     pub fn without_zookeeper(&self) -> Properties {
         let mut kept = Properties::new();
         self.copy_accepted_settings(&mut kept);
+        trim_values(&mut kept);
         kept
     }
 
@@ -259,6 +261,13 @@ impl BrokerConfig {
     }
 }
 
+/// [Trims](ConfigDefs::trim_value) the values in a controller's file. Topics inherit them as they are written there.
+fn trim_values(file: &mut Properties) {
+    for (key, value) in file.clone().iter() {
+        file.set(key, ConfigDefs::broker().trim_value(key, value));
+    }
+}
+
 /// List settings that Kafka 3.9 defines as plain strings.
 const LISTS: [&str; 4] = ["listeners", "advertised.listeners", "log.dirs", PROTOCOL_MAP];
 
@@ -297,7 +306,8 @@ fn is_controller_setting(key: &str, has_plugin: bool) -> bool {
 
 /// Whether Kafka itself reads `key`, and not a plug-in.
 pub fn is_kafka_setting(key: &str) -> bool {
-    role_of(key).is_some() || ConfigDefs::broker().resolve_name(key).is_some() || key == "config.providers"
+    let is_in_kafka_3 = role_of(key).is_some() || ConfigDefs::broker().resolve_name(key).is_some();
+    is_in_kafka_3 || key == "config.providers" || oauth::is_opt_out(key)
 }
 
 fn is_plugin_key(key: &str) -> bool {
@@ -378,6 +388,15 @@ mod tests {
         assert_eq!(controller.get(BROKER_SESSION), Some("9000"));
         assert_eq!(controller.get("log.retention.hours"), broker.get("log.retention.hours"), "topics inherit it");
         assert_eq!(controller.get("log.cleaner.threads"), None);
+    }
+
+    #[test]
+    fn no_controller_gets_a_number_with_white_space() {
+        let config = BrokerConfig::parse("min.insync.replicas=2 \nssl.key.password=2 \n").unwrap();
+        let combined = config.as_combined_node(NodeId(3000), &quorum().voters);
+        for file in [config.without_zookeeper(), config.as_controller(&quorum()), combined] {
+            assert_eq!((file.get("min.insync.replicas"), file.get("ssl.key.password")), (Some("2"), Some("2 ")));
+        }
     }
 
     #[test]
