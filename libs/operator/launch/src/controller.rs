@@ -7,7 +7,7 @@ use kafka_config::controller_config::size_controller_heap;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use crate::{JAVA_EXIT_ON_SIGTERM, JavaProcess, UnitLine, file_name, render_unit};
+use crate::{JAVA_EXIT_ON_SIGTERM, JavaProcess, UnitLine, file_name, render_lines, render_unit};
 
 /// No controller needs these system calls. They are listed by name, because systemd has groups only from version 231
 /// on, and `@system-service` from 239 on.
@@ -122,6 +122,8 @@ impl MetricsExporter {
     }
 }
 
+const UPGRADE_COMMENT: &str = "For an upgrade, change this folder.";
+
 /// How one of Kafka's controllers is started. Every path is absolute, and needs no quoting.
 #[derive(Debug, Clone, Default)]
 pub struct ControllerLaunch<'a> {
@@ -213,6 +215,29 @@ impl ControllerLaunch<'_> {
         shell_command!("export{}", variables)
     }
 
+    /// The command with which both the service and its smoke test start the `release`. It goes through a shell, because
+    /// under SELinux systemd itself may only run files with certain labels, which a release in `/data` does not have.
+    pub fn render_start(release: &str, arguments: &str) -> ShellCommand {
+        shell_command!("/bin/sh -c {}", format!("exec {release}/bin/kafka-server-start.sh {arguments}"))
+    }
+
+    fn list_start_lines(release: &str, config: &str) -> [UnitLine; 3] {
+        [
+            UnitLine::comment(UPGRADE_COMMENT),
+            UnitLine::new("ExecStart", Self::render_start(release, config)),
+            // The journal would name its lines after the shell.
+            UnitLine::new("SyslogIdentifier", "kafka-server-start.sh"),
+        ]
+    }
+
+    /// Makes a unit that zk2kraft 0.1.0 has written start the release through a shell. Returns `None` for any other
+    /// unit, such as the operator's own.
+    pub fn update_unit(unit: &str, release: &str, config: &str) -> Option<String> {
+        let direct_start = format!("# {UPGRADE_COMMENT}\nExecStart={release}/bin/kafka-server-start.sh {config}\n");
+        let (before, after) = unit.split_once(&direct_start)?;
+        Some(format!("{before}{}{after}", render_lines(&Self::list_start_lines(release, config))))
+    }
+
     /// The text of its service.
     pub fn render_unit(&self) -> String {
         let Self { id, user, release, config, data_dir, .. } = *self;
@@ -228,9 +253,8 @@ impl ControllerLaunch<'_> {
             let word = if variable.contains(' ') { format!("\"{variable}\"") } else { variable };
             service.push(UnitLine::new("Environment", word));
         }
+        service.extend(Self::list_start_lines(release, config));
         service.extend([
-            UnitLine::comment("For an upgrade, change this folder."),
-            UnitLine::new("ExecStart", format!("{release}/bin/kafka-server-start.sh {config}")),
             UnitLine::comment(
                 "If root runs kafka-server-stop.sh for a broker on this machine, that ends this process too.",
             ),
@@ -250,6 +274,21 @@ impl ControllerLaunch<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn systemd_starts_a_shell_even_if_an_earlier_release_wrote_the_unit() {
+        let [release, config] = ["/data/kafka_2.13-4.4.0+a@b", "/etc/c.properties"];
+        let unit = ControllerLaunch { release, config, ..ControllerLaunch::default() }.render_unit();
+        let start = format!("ExecStart=/bin/sh -c 'exec {release}/bin/kafka-server-start.sh {config}'\n");
+        assert!(unit.contains(&start), "{unit}");
+
+        let direct_start = format!("ExecStart={release}/bin/kafka-server-start.sh {config}\n");
+        let earlier = unit.replace(&start, &direct_start).replace("SyslogIdentifier=kafka-server-start.sh\n", "");
+        let operators = format!("[Service]\n{direct_start}");
+        for (found, expected) in [(&earlier, Some(&unit)), (&unit, None), (&operators, None)] {
+            assert_eq!(ControllerLaunch::update_unit(found, release, config).as_ref(), expected, "{found}");
+        }
+    }
 
     #[test]
     fn the_nearest_logger_decides_whether_allowed_operations_are_logged() {

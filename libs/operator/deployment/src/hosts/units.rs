@@ -78,7 +78,7 @@ mod tests {
     const KEYS_OF_SYSTEMD_219: &str = "Description Wants After RequiresMountsFor WantedBy PathExists User Environment ExecStart \
         Restart RestartSec RestartPreventExitStatus RemainAfterExit TimeoutStopSec SuccessExitStatus LimitNOFILE UMask \
         NoNewPrivileges CapabilityBoundingSet ProtectSystem ProtectHome PrivateDevices PrivateTmp ReadWriteDirectories \
-        RestrictAddressFamilies SystemCallArchitectures SystemCallFilter SystemCallErrorNumber";
+        RestrictAddressFamilies SystemCallArchitectures SystemCallFilter SystemCallErrorNumber SyslogIdentifier";
 
     #[test]
     fn both_controllers_have_the_sandbox_and_no_unit_needs_a_newer_systemd_than_219() {

@@ -136,7 +136,7 @@ impl BrokerHost<'_> {
             LaunchConcern::Change => MachineFault::LaunchChanges { cause, remedy },
         }));
 
-        let start = shell_command!("{}/bin/kafka-server-start.sh trial", release);
+        let start = shell_command!("{}/bin/kafka-server-start.sh trial --version", release);
         let call = try_launch(process, edited_environment.as_ref().unwrap_or(&plan.environment), &start);
         let script = self.begin_smoke_test(&plan.sandbox).then(call);
         let report = match self.found.machine.run("try the broker's new launch", &script).await {

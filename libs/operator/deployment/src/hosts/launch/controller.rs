@@ -221,9 +221,20 @@ impl ControllerHost<'_> {
         let ports = [ControllerPort::Peers, ControllerPort::Metrics].map(|port| controllers.port(port));
         let running = JavaProcess { ports: ports.into(), ..JavaProcess::default() };
         let variables = shell_command!("cd \"$trial\"; {} LOG_DIR=\"$trial/logs\"", service.variables);
-        let start = shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release);
+        let start = ControllerLaunch::render_start(&self.file.brokers.release, "trial --version");
         let script = script.then(try_launch(&running, &variables, &start));
         Ok(SmokeTestOutcome::of(&self.machine.run("try the launch of Kafka's controller", &script).await?, &running))
+    }
+
+    /// The step that brings the machine's unit up to date, if an earlier release of zk2kraft has written it.
+    async fn plan_unit_update(&self) -> Result<Option<MachineStep>, Failure> {
+        let path = locate_kafka_unit(self.id);
+        let reading = shell_command!("emit_file unit {}", path);
+        let output = self.call("read the service of Kafka's controller", reading).await?;
+        let unit = String::from_utf8_lossy(output.bytes("unit").unwrap_or_default());
+        let config = self.file.controllers.kafka_file(self.id);
+        let updated = ControllerLaunch::update_unit(&unit, &self.file.brokers.release, &config);
+        Ok(updated.map(|unit| MachineStep::write(path, FileRights::of_root("644"), unit)))
     }
 
     /// The steps that write the service, unless the machine has one or needs none. Its exporter takes over the port of
@@ -237,7 +248,7 @@ impl ControllerHost<'_> {
         let release = self.find_release().await?;
         let port = controllers.port(ControllerPort::Metrics);
         let Some(service) = self.derive_service(&release, folder, port, partitions).await? else {
-            return Ok(Vec::new());
+            return Ok(Vec::from_iter(self.plan_unit_update().await?));
         };
 
         let mut steps = Vec::new();

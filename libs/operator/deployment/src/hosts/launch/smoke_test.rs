@@ -21,8 +21,8 @@ pub(super) enum SmokeTestOutcome {
     Failed(String),
 }
 
-/// The command that runs the script `variables` and then `start`, beside the `running` server. The script must have
-/// called `begin_trial` before.
+/// The command that runs the script `variables` and then `start`, beside the `running` server. `start` must give
+/// Kafka a file and `--version`, and the script must have called `begin_trial` before.
 pub(super) fn try_launch(running: &JavaProcess, variables: &str, start: &ShellCommand) -> ShellCommand {
     let ports = Vec::from_iter(running.ports.iter().map(u16::to_string)).join(" ");
     let java = encode(include_str!("smoke_test_java.sh"));

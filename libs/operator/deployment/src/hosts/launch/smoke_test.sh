@@ -45,12 +45,12 @@ probe_service() {
     emit status <"$trial/output"
 }
 
-# $1 is the encoded smoke_test_java.sh, and $2 has the ports that are in use. The script $3 sets variables, and $4 starts Kafka.
+# $1 is the encoded smoke_test_java.sh, and $2 has the ports that are in use. The script $3 sets variables, and $4 starts Kafka with --version.
 try_launch() {
     put "$trial/bin/java" "$own_id" 755 "$1"
     run_in_sandbox "$user_id" "$3
 export ZK2KRAFT_JAVA=\"\${JAVA_HOME:+\$JAVA_HOME/bin/}java\" ZK2KRAFT_PORTS='$2' ZK2KRAFT_RESULT=$trial/result JAVA_HOME=$trial
-$4 --version && echo launched"
+$4 && echo launched"
     emit words <"$trial/result"
     tail -n 200 "$trial/output" | emit output
 }

@@ -56,8 +56,13 @@ fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellComma
             "{{ echo \"$EXTRA_ARGS\" | grep -q daemon || grep -qsE '^[^#]*JAVA_HOME=|^ *([.]|source) |^(exec|EXTRA_ARGS).*-daemon' {0} \"$(dirname {0})\"/kafka-run-class*; }}",
             script
         );
-        variables =
-            shell_command!("if {}; then {}; set -- {}; else set -- {} trial; fi", escapes, variables, start, script);
+        variables = shell_command!(
+            "if {}; then {}; set -- {}; else set -- {} trial --version; fi",
+            escapes,
+            variables,
+            start,
+            script
+        );
         start = shell_command!("\"$@\"");
     } else if let Some(program) = unit
         .map(|unit| unit.start_program())
@@ -87,6 +92,6 @@ fn replay_command_line(old: &JavaProcess) -> (ShellCommand, ShellCommand) {
         .collect();
     (
         shell_command!("cd {} 2>/dev/null; export JAVA_HOME={}{}", old.context.directory, home, variables),
-        shell_command!("\"$trial/bin/java\"{} kafka.Kafka trial", arguments),
+        shell_command!("\"$trial/bin/java\"{} kafka.Kafka trial --version", arguments),
     )
 }
