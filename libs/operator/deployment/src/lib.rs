@@ -9,6 +9,7 @@
 //! - [`restart`] converts a broker's settings to KRaft mode, and applies the checks before its restart.
 //! - [`installation`] reads what stays on the machines after a migration.
 //! - [`agent`] is the Java agent that a broker in KRaft mode needs beside releases before 3.5.
+//! - [`zookeeper_probe`] finds out whether ZooKeeper would serve a broker that a rollback is about to stop.
 //! - [`controller_client`] finds the active controller, and sends it requests.
 
 pub mod agent;
@@ -27,3 +28,4 @@ pub mod ports;
 mod process_report;
 pub mod restart;
 pub mod setup;
+pub mod zookeeper_probe;

@@ -126,6 +126,13 @@ impl JavaProcess {
         options
     }
 
+    /// The settings that its command line overrides, in their order.
+    pub fn list_overrides(&self) -> Vec<(&str, &str)> {
+        let arguments = self.words.iter().skip_while(|word| *word != MAIN_CLASS).skip(2);
+        let settings = arguments.map(|word| word.strip_prefix("--override=").unwrap_or(word));
+        settings.filter_map(|setting| setting.split_once('=')).collect()
+    }
+
     /// The rest of the last option that starts with `beginning`. Java uses the last one if an option is repeated.
     pub fn find_option(&self, beginning: &str) -> Option<&str> {
         self.options().into_iter().rev().find_map(|option| option.strip_prefix(beginning))
@@ -186,6 +193,12 @@ impl JavaProcess {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn overrides_are_read_in_both_spellings() {
+        let words = "java -Da=b kafka.Kafka /c=d --override e=f=g --override=h=i".replace(' ', "\0");
+        assert_eq!(JavaProcess::of_command_line(&words).list_overrides(), [("e", "f=g"), ("h", "i")]);
+    }
 
     #[test]
     fn a_release_is_recognized_by_its_jar_and_an_unknown_one_counts_as_old() {

@@ -1,5 +1,8 @@
 //! Checks our rules for a broker's configuration in KRaft mode: Kafka's own classes judge the same files.
 
+mod token_validator;
+mod zookeeper;
+
 use deployment::restart::{find_libs, parse_storage_tool_output};
 use futures::{StreamExt as _, stream};
 use kafka_config::kraft_mode::find_refusals;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use control_protocol::roll::RestartBaseline;
-use diagnostics::{Failure, MissingFact};
+use diagnostics::{Code, Failure, MissingFact};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::needed_at_start;
@@ -16,7 +16,9 @@ use kafka_wire::client::ChannelSecurity;
 use launch::{JavaProcess, WayBack};
 use metadata_core::id::NodeId;
 use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
+use metadata_core::shell_command;
 use rollout::PARALLEL_MACHINES_MAX;
+use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 
 use super::managers::require_migratable;
@@ -31,6 +33,7 @@ use crate::restart::broker_facts::{
 };
 use crate::restart::disks::BrokerLogs;
 use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate};
+use crate::zookeeper_probe::ReturningBroker;
 
 /// How long a smoke test's pod is reused. This is well below the hour after which the pod ends by itself.
 const SMOKE_TEST_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
@@ -196,6 +199,33 @@ impl BrokerInspector for PodBroker<'_, '_> {
 }
 
 impl<'a> BrokerPods<'a> {
+    /// Checks from a broker's pod that ZooKeeper would serve it with its `old_file`.
+    ///
+    /// # Errors
+    /// It would not, or that can't be found out.
+    pub async fn require_zookeeper(&self, id: NodeId, old_file: &ConfigFile) -> Result<(), Failure> {
+        let file = &self.setup.file;
+        if file.accept.covers(Code::OldLaunchFails, id) {
+            return Ok(());
+        }
+        // We can't exec into a pod that keeps crashing, but it has nothing to lose either.
+        let Ok(container) = self.read_broker(id).await else { return Ok(()) };
+
+        let process = &container.process;
+        let mut broker = ReturningBroker { id, cluster: &file.cluster, settings: old_file.parse()?, process };
+        broker.replace_local_address(&file.zookeeper);
+        let measuring = shell_command!("has_spare_memory || emit no-memory </dev/null");
+        if container.call("see whether a second Java fits into the container", measuring).await?.has("no-memory") {
+            return Err(
+                broker.refuse_untried(container.name(), "its container has less than 200 MiB to spare for the probe")
+            );
+        }
+        match broker.try_zookeeper(&container.found, "").await? {
+            Some(refusal) => Err(refusal),
+            None => Ok(()),
+        }
+    }
+
     async fn find_smoke_test_pod(&self) -> Result<Rc<SmokeTestPod<'a>>, Failure> {
         let mut smoke_tests = self.smoke_tests.lock().await;
         if let Some(pod) = smoke_tests.pod.clone().filter(|pod| pod.began.elapsed() < SMOKE_TEST_POD_KEPT_FOR) {

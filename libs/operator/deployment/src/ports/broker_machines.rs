@@ -96,7 +96,14 @@ impl BrokerServers for BrokerMachines<'_> {
             Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
             _ => BrokerHost::read(&self.setup.file, id).await?,
         };
-        Ok(Box::new(BrokerSwitch { changer: &*self.changer, restart: host.plan_switch(&order).await? }))
+        let mut restart = host.plan_switch(&order).await?;
+        if restart.is_ok()
+            && order.target == SwitchTarget::ZooKeeperMode
+            && let Some(refusal) = host.try_own_zookeeper(&order.new_file).await?
+        {
+            restart = Err(refusal);
+        }
+        Ok(Box::new(BrokerSwitch { changer: &*self.changer, restart }))
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {

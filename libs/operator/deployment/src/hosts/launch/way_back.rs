@@ -1,15 +1,31 @@
-//! Tries the old launch before a broker in KRaft mode is stopped. Its release, its Java or its service may have been
-//! changed in the weeks since.
+//! Tries the old launch before a broker in KRaft mode is stopped. Its release, its Java, its service or its ZooKeeper
+//! may have changed in the weeks since.
 
 use diagnostics::{Acceptance, Code, Failure};
 use launch::{JavaProcess, ServiceUnit, UnitLine};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
+use rollout::broker_file::ConfigFile;
 
 use super::smoke_test::{SmokeTestOutcome, try_launch};
 use crate::hosts::BrokerHost;
+use crate::zookeeper_probe::ReturningBroker;
 
 impl BrokerHost<'_> {
+    /// Returns why ZooKeeper would not serve the broker with its `old_file`, or `None` if it would. A broker that is down
+    /// has nothing to lose, so it is not tried.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub(crate) async fn try_own_zookeeper(&self, old_file: &ConfigFile) -> Result<Option<Failure>, Failure> {
+        if !self.is_running() || self.file.accept.covers(Code::OldLaunchFails, self.id) {
+            return Ok(None);
+        }
+        let process = &self.read_old_process().await?.unwrap_or_default();
+        let broker = ReturningBroker { id: self.id, cluster: &self.file.cluster, settings: old_file.parse()?, process };
+        broker.try_zookeeper(&self.found, self.release.java_home()).await
+    }
+
     /// Runs the smoke test of the old launch. Returns why the broker would not start, or `None` if it would.
     ///
     /// # Errors

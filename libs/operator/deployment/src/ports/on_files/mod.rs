@@ -40,6 +40,8 @@ fi
 const LAY_OUT: &str = r#"
 ln -s /bin/sh java && mkfifo idle && mkdir -p logs data/3000/raft && touch logs/meta.properties program data/3000/kafka.properties
 printf '%s\n' broker.id=1 zookeeper.connect=z "log.dirs=$PWD/logs" >broker.properties
+mkdir -p jdk/bin && echo 'JAVA_VERSION="17"' >jdk/release
+printf '#!/bin/sh\ncat %s\n' "$PWD/probe" | install /dev/stdin jdk/bin/java && printf 'hides\tz:2181\t\n' >probe
 sh server start broker old kafka.Kafka "$PWD/broker.properties"
 "#;
 
@@ -123,6 +125,7 @@ async fn run_with(
     file.brokers.config = at("broker.properties");
     file.brokers.hosts = [(1, "b1".to_owned())].into();
     file.brokers.agent = None;
+    file.brokers.java = Some(at("jdk"));
     file.controllers.directory = at("etc");
     file.controllers.data_directory = at("data");
     file.controllers.program = at("program");

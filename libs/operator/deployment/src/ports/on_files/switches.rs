@@ -127,6 +127,20 @@ fn only_a_broker_in_kraft_mode_has_the_old_release_locked_out() {
 }
 
 #[test]
+fn a_broker_that_zookeeper_would_not_serve_is_not_stopped_but_is_started_if_it_is_down() {
+    run_with_both(async |machine| {
+        machine.migrate().await?;
+        machine.write("probe", "fails\tz:2181\tis down\n");
+        assert!(!machine.switch(SwitchTarget::ZooKeeperMode).await?);
+        assert_eq!((machine.count_stops(), machine.runs_new_release()), (1, true));
+
+        run_shell(machine.root, "sh server stop broker");
+        assert!(machine.switch(SwitchTarget::ZooKeeperMode).await?);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_broker_that_was_switched_before_gets_a_new_metadata_log() {
     run_with_both(async |machine| {
         machine.migrate().await?;
