@@ -42,7 +42,7 @@ fn choose_options() -> RolloutOptions {
 }
 
 async fn migrate(cluster: &CalmCluster<'_>) -> Result<String, Failure> {
-    cluster.begin(choose_options()).migrate(StageName::Finish).await.map(|survey| survey.summarize())
+    cluster.begin(choose_options()).migrate(StageName::Finish).await.map(|survey| survey.summarize().to_string())
 }
 
 /// The first `migrate` stops after one broker.
@@ -65,7 +65,7 @@ async fn assert_migrate(name: &str, cluster: &CalmCluster<'_>) {
 }
 
 async fn assert_rollback(name: &str, cluster: &CalmCluster<'_>) {
-    let ending = cluster.begin(choose_options()).roll_back().await;
+    let ending = cluster.begin(choose_options()).roll_back().await.map(|outcome| outcome.to_string());
     assert_screen(name, cluster.take_screen(), ending);
 }
 

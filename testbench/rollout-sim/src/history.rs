@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use diagnostics::ExitStatus;
 use futures::future::join3;
 use rollout::{MigrationRoute, StageName};
 use tokio::time::{sleep, timeout};
@@ -33,6 +34,10 @@ pub struct RolloutHistory {
     pub coverage: BTreeMap<String, u64>,
     /// How many calls went through the ports.
     pub calls: u64,
+    /// How many trials the controllers have made.
+    pub trials: u64,
+    /// The exit status of each command that has failed, apart from `status`.
+    pub failures: Vec<ExitStatus>,
     /// The first rule that was broken.
     pub violation: Option<RuleViolation>,
 }
@@ -91,8 +96,8 @@ pub fn run_history(seed: u64) -> io::Result<RolloutHistory> {
     if ended.is_err() {
         world.violate(RolloutRule::EndIsReached, "a command does not end");
     }
-    let SimWorld { events, coverage, calls, violation, .. } = world;
-    Ok(RolloutHistory { events, coverage, calls, violation })
+    let SimWorld { events, coverage, calls, trials, failures, violation, .. } = world;
+    Ok(RolloutHistory { events, coverage, calls, trials, failures, violation })
 }
 
 /// Does `work` in a new world, in virtual time.

@@ -2,6 +2,9 @@
 
 #![cfg(test)]
 
+use std::collections::HashSet;
+
+use diagnostics::ExitStatus;
 use rollout_sim::{list_sweep_seeds, run_history};
 
 /// Seeds that have broken a rule before.
@@ -41,9 +44,7 @@ fn the_first_histories_of_both_kinds_break_no_rule() {
 
 #[test]
 fn with_restarts_by_the_operator_a_trial_is_not_repeated() {
-    let history = run_history(3_500_001_716).unwrap();
-    let trials = history.events.iter().filter(|event| event.contains("worked with the new controllers"));
-    assert_eq!(trials.count(), 1);
+    assert_eq!(run_history(3_500_001_716).unwrap().trials, 1);
 }
 
 #[test]
@@ -59,8 +60,7 @@ fn restarts_by_the_operator_lead_half_way_back_and_to_the_end() {
     for seed in [910_000_000_000, 930_000_000_000] {
         let history = run_history(seed).unwrap();
         assert_eq!(history.violation, None, "cargo xtask sim --rollout --seed {seed}");
-        assert!(history.events.iter().any(|event| event.contains("take the steps")), "{seed}");
-        let timeouts = history.events.iter().filter(|event| event.contains("gave up waiting"));
-        assert_eq!(Vec::from_iter(timeouts), [""; 0], "{seed}");
+        // A wait that is given up would end a command in another way.
+        assert_eq!(HashSet::from_iter(history.failures), HashSet::from([ExitStatus::AwaitsOperator]), "{seed}");
     }
 }

@@ -91,5 +91,5 @@ pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
         .field("can_be_undone", survey.controllers.can_be_undone())
         .field("restarted", rollout.list_restarted())
         .field("roll_call", rollout.read_latest_roll_call())
-        .add_line(survey.summarize()))
+        .add_line(survey.summarize().to_string()))
 }

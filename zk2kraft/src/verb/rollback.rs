@@ -51,7 +51,7 @@ pub(crate) async fn run(args: RollbackArgs, shell: &Shell) -> VerbResult {
         rollout.check_rollback().await?;
         "this was a dry run: nothing was changed".to_owned()
     } else {
-        ports.attend(rollout.roll_back()).await?
+        ports.attend(rollout.roll_back()).await?.to_string()
     };
     Ok(VerbOutcome::done()
         .field("dry_run", dry_run)

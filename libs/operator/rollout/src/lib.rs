@@ -13,6 +13,7 @@ mod context;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod migrate;
+mod outcome;
 mod pending;
 pub mod port;
 mod retire;
@@ -27,5 +28,6 @@ mod waits;
 pub mod wording;
 
 pub use self::context::{MigrationRoute, PARALLEL_MACHINES_MAX, Rollout, RolloutOptions, RolloutPorts};
+pub use self::outcome::{MigrationOutcome, RollbackOutcome};
 pub use self::stages::{StageName, give_role_back_as_accepted};
 pub use self::survey::{ClusterSurvey, ControllerSurvey};

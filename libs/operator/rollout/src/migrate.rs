@@ -1,15 +1,12 @@
 //! Walks the stages forwards.
 
-use control_protocol::RegisteredMode;
 use control_protocol::roll::RollDirection;
 use diagnostics::Failure;
-use metadata_core::id::NodeId;
 use tokio::time::sleep;
 
 use crate::port::timed::BULK_WORK;
 use crate::stages::{MigrationStage, StageResult, list_stages};
 use crate::waits::POLL_INTERVAL;
-use crate::wording::{advise_on_absent_broker, name_brokers_with_verb};
 use crate::{ClusterSurvey, Rollout, StageName};
 
 /// How many times one run may begin the same stage. A stage may have to be repeated, because a server can go down
@@ -173,36 +170,5 @@ impl Rollout<'_> {
             survey.require_brokers_in_kraft_mode()?;
         }
         Ok(survey)
-    }
-}
-
-impl ClusterSurvey {
-    /// The last line of a run that has gone forwards.
-    pub fn summarize(&self) -> String {
-        let is_fenced = |id: &NodeId| {
-            self.modes.iter().flatten().any(|modes| modes.get(*id).is_some_and(RegisteredMode::is_fenced))
-        };
-        let absent: Vec<_> = self
-            .brokers
-            .iter()
-            .filter(|(id, state)| is_fenced(id) || !state.as_ref().is_ok_and(|state| state.is_running))
-            .map(|(id, _)| *id)
-            .collect();
-        if let Some(first) = absent.first() {
-            return format!(
-                "{} not known to be in the cluster: {}",
-                name_brokers_with_verb(&absent),
-                advise_on_absent_broker(*first)
-            );
-        }
-
-        match self.stage() {
-            None => "the cluster runs nothing but Apache Kafka. `zk2kraft check` says whether ZooKeeper and the old release can go".to_owned(),
-            _ if self.direction() == RollDirection::Back => {
-                "a rollback has begun, and `zk2kraft rollback` finishes it".to_owned()
-            }
-            _ if self.controllers.is_finalized() => "`zk2kraft migrate` goes on from here".to_owned(),
-            _ => "the cluster can stay like this for days; `zk2kraft migrate` goes on from here, and `zk2kraft rollback` goes back".to_owned(),
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! Lets a migration continue after a broker is lost for good.
 
-use diagnostics::Failure;
+use diagnostics::{AdvisedAct, Failure, NextStep};
 use metadata_core::id::NodeId;
 
 use crate::Rollout;
@@ -32,9 +32,15 @@ impl Rollout<'_> {
         if survey.controllers.is_any_handed_over() {
             survey.require_controller()?;
             if survey.modes.clone().transpose()?.is_some_and(|modes| modes.get(id).is_some()) {
+                let advice = NextStep::asking_for(
+                    [AdvisedAct::MoveReplicas(id.0), AdvisedAct::UnregisterBroker(id.0)],
+                    format!(
+                        "move its replicas to other brokers, run `kafka-cluster.sh unregister --id {id} --bootstrap-server BROKER`, then run the same command again"
+                    ),
+                );
                 return Err(refusal
                     .why("Kafka's controllers still have its registration or its replicas")
-                    .next(format!("move its replicas to other brokers, run `kafka-cluster.sh unregister --id {id} --bootstrap-server BROKER`, then run the same command again")));
+                    .next(advice));
             }
         } else if survey.has_migration()? {
             self.leader

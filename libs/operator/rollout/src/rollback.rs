@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport, refuse_concurrent_restart};
-use diagnostics::{Acceptance, Code, Failure};
+use diagnostics::{Acceptance, AdvisedAct, Code, Failure, NextStep};
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
@@ -14,7 +14,7 @@ use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
 use crate::wording::{GO_BACK_BY_HAND, advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
-use crate::{ClusterSurvey, ControllerSurvey, Rollout};
+use crate::{ClusterSurvey, ControllerSurvey, RollbackOutcome, Rollout};
 
 /// Whether the controllers must be started to learn what their logs contain. ZooKeeper alone can't show how far the
 /// migration is, because it may have been restored from a backup.
@@ -25,13 +25,18 @@ fn are_logs_unknown(survey: &ControllerSurvey) -> bool {
 }
 
 /// The advice for when most logs are lost, or belong to an earlier attempt.
-fn advise_without_majority(survey: &ClusterSurvey) -> String {
-    let step = if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, state)| state.is_switched()) {
-        "stop the controllers, move their data directories aside, and run the same command again"
+fn advise_without_majority(survey: &ClusterSurvey) -> NextStep {
+    let is_on_zookeeper =
+        survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, state)| state.is_switched());
+    let (act, step) = if is_on_zookeeper {
+        (
+            Some(AdvisedAct::SetLogsAside),
+            "stop the controllers, move their data directories aside, and run the same command again",
+        )
     } else {
-        GO_BACK_BY_HAND
+        (None, GO_BACK_BY_HAND)
     };
-    format!("if most logs are lost or left from an earlier attempt, {step}")
+    NextStep::asking_for(act, format!("if most logs are lost or left from an earlier attempt, {step}"))
 }
 
 impl Rollout<'_> {
@@ -48,13 +53,13 @@ impl Rollout<'_> {
         self.show_rollback_plan(&survey).map(drop)
     }
 
-    /// Rolls back from wherever the cluster is, and removes zk2kraft's files and controllers. Returns the command's
-    /// last line, which a final survey has confirmed.
+    /// Rolls back from wherever the cluster is, and removes zk2kraft's files and controllers. A final survey has
+    /// confirmed the outcome.
     ///
     /// # Errors
     /// The migration is finalized, no controller leads, an edit can't be carried back, a broker does not come back, the
     /// controllers refuse to give the role back, or something is left to do on a machine that can't be reached.
-    pub async fn roll_back(&self) -> Result<String, Failure> {
+    pub async fn roll_back(&self) -> Result<RollbackOutcome, Failure> {
         match self.walk_backwards().await {
             Ok(survey) => self.conclude_rollback(&survey),
             Err(failure) => Err(self.add_outage(failure).await),
@@ -119,7 +124,7 @@ impl Rollout<'_> {
         if are_logs_unknown(&survey.controllers) {
             self.console.print_event("starting the controllers");
             let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
-            self.start_until(has_log, |controllers| !are_logs_unknown(controllers), &advise_without_majority(&survey))
+            self.start_until(has_log, |controllers| !are_logs_unknown(controllers), advise_without_majority(&survey))
                 .await?;
             survey = self.survey().await;
         }
@@ -223,8 +228,8 @@ impl Rollout<'_> {
         Ok(has_removed)
     }
 
-    /// Checks that the rollback has left nothing behind, prints the warnings, and returns the command's last line.
-    fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<String, Failure> {
+    /// Checks that the rollback has left nothing behind, and prints the warnings.
+    fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<RollbackOutcome, Failure> {
         let retryable_failure = |what: String| Failure::failed(what).next("run the same command again");
         if survey.has_migration()? {
             return Err(retryable_failure("ZooKeeper shows a migration again".to_owned()));
@@ -249,7 +254,7 @@ impl Rollout<'_> {
                         .clone()
                         .while_doing(format!("broker {id} can't be inspected"))
                         .next(advise_on_absent_broker(*id))
-                        .next(advise_on_leaving_behind([id])),
+                        .next(advise_on_leaving_behind(&[*id].into())),
                 ),
                 Ok(state) if state.has_traces() && self.may_leave_behind(*id) && !is_registered(id) => {
                     warnings.push(format!("broker {id} was left behind: run `zk2kraft rollback` again when it is repaired"));
@@ -284,11 +289,6 @@ impl Rollout<'_> {
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
             &unfinished,
         )?;
-        let rest = if warnings.is_empty() {
-            "and zk2kraft is removed from its machines"
-        } else {
-            "except as the warnings say"
-        };
-        Ok(format!("the cluster runs on ZooKeeper, {rest}"))
+        Ok(if warnings.is_empty() { RollbackOutcome::Complete } else { RollbackOutcome::WithWarnings })
     }
 }

@@ -155,8 +155,10 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
     for (id, state) in &survey.brokers {
         match state {
             Ok(state) => warnings.extend(describe_broker_trouble(survey, *id, state)),
-            Err(failure) => warnings
-                .push(format!("broker {id} can't be inspected: {failure}\n  next: {}", advise_on_absent_broker(*id))),
+            Err(failure) => warnings.push(format!(
+                "broker {id} can't be inspected: {failure}\n  next: {}",
+                advise_on_absent_broker(*id).text
+            )),
         }
     }
     // The brokers of a StatefulSet all report the same faults, so show each only once.

@@ -1,10 +1,11 @@
 //! Texts that several stages share. Pure.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use checks::format_acceptances;
 use control_protocol::{FinalizeChecks, TakeoverReport, describe_modes};
-use diagnostics::{Acceptance, Code, Failure};
+use diagnostics::{Acceptance, AdvisedAct, Code, Failure, NextStep};
 use metadata_core::id::NodeId;
 
 use crate::broker_file::find_ignored_edits;
@@ -26,8 +27,9 @@ pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) 
 }
 
 /// The advice for continuing a rollback without brokers that can't be returned to ZooKeeper mode.
-pub(crate) fn advise_on_leaving_behind(ids: impl IntoIterator<Item: Display>) -> String {
-    format!("or leave it behind, with {}", format_accept_flag(Code::BrokerLeftBehind, ids))
+pub(crate) fn advise_on_leaving_behind(ids: &BTreeSet<NodeId>) -> NextStep {
+    let text = format!("or leave it behind, with {}", format_accept_flag(Code::BrokerLeftBehind, ids));
+    NextStep::asking_for(ids.iter().map(|id| AdvisedAct::LeaveBrokerBehind(id.0)), text)
 }
 
 /// What an operator should know before a takeover, a line for each.
@@ -84,12 +86,37 @@ pub(crate) fn name_brokers_with_verb<'a>(brokers: impl IntoIterator<Item = &'a N
 }
 
 /// The next steps for a broker that is out of the cluster.
-pub(crate) fn advise_on_absent_broker(id: NodeId) -> String {
-    format!("start broker {id}, or read in its log why it stays out; {}", advise_on_retirement(id))
+pub(crate) fn advise_on_absent_broker(id: NodeId) -> NextStep {
+    let text = format!("start broker {id}, or read in its log why it stays out");
+    add_retirement(&NextStep::asking_for([AdvisedAct::BringBrokerBack(id.0)], text), id)
 }
 
-pub(crate) fn advise_on_retirement(id: NodeId) -> String {
-    format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft retire --broker {id}`")
+pub(crate) fn advise_on_retirement(id: NodeId) -> NextStep {
+    NextStep::asking_for(
+        [AdvisedAct::MoveReplicas(id.0), AdvisedAct::RetireBroker(id.0)],
+        format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft retire --broker {id}`"),
+    )
+}
+
+/// Continues `step` with what to do if the broker is gone for good.
+pub(crate) fn add_retirement(step: &NextStep, id: NodeId) -> NextStep {
+    let retirement = advise_on_retirement(id);
+    NextStep::asking_for([step.acts(), retirement.acts()].concat(), format!("{}; {}", step.text, retirement.text))
+}
+
+/// The next step for controllers whose logs are lost for good.
+pub(crate) fn advise_on_lost_logs(controllers: &[NodeId], cancels_rollback: bool) -> NextStep {
+    let mut flags = String::new();
+    if cancels_rollback {
+        flags += " --cancel-rollback";
+    }
+    for id in controllers {
+        flags += &format!(" --lost-log {id}");
+    }
+    NextStep::asking_for(
+        controllers.iter().map(|id| AdvisedAct::ReplaceLog { controller: id.0, cancels_rollback }),
+        format!("if the machine or its disk was replaced, `zk2kraft migrate{flags}` has it fetch the leader's log"),
+    )
 }
 
 /// The next step, if the file that we wrote for KRaft mode has been replaced by one that is not for KRaft mode.

@@ -21,7 +21,7 @@ pub use self::blocking::run_blocking;
 pub use self::code::{Code, Severity};
 pub use self::exit::ExitStatus;
 pub use self::missing_fact::MissingFact;
-pub use self::remedy::{NextStep, OperatorAction, list_repair_steps};
+pub use self::remedy::{AdvisedAct, NextStep, OperatorAction, list_repair_steps};
 pub use self::wording::{counted, format_duration, ids, labelled_lines};
 
 /// Keys and values of a JSON object.
@@ -150,6 +150,12 @@ impl Failure {
     #[must_use]
     pub fn next_by(self, action: OperatorAction, text: impl Into<String>) -> Self {
         self.next(NextStep::by(action, text))
+    }
+
+    /// Adds a next step whose text asks for `act`.
+    #[must_use]
+    pub fn next_asking_for(self, act: AdvisedAct, text: impl Into<String>) -> Self {
+        self.next(NextStep::asking_for([act], text))
     }
 
     /// Adds a field to the failure's JSON output.

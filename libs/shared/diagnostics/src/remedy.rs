@@ -13,18 +13,31 @@ pub struct NextStep {
     pub text: String,
     /// The action that carries the step out, if any. The command line shows its command for that after `text`.
     pub action: Option<OperatorAction>,
+    /// What else `text` asks for, for a caller that follows advice without reading it. It is neither shown nor sent.
+    #[serde(skip)]
+    acts: Vec<AdvisedAct>,
 }
 
 impl NextStep {
     /// A step that takes this action.
     pub fn by(action: OperatorAction, text: impl Into<String>) -> Self {
-        Self { text: text.into(), action: Some(action) }
+        Self { text: text.into(), action: Some(action), acts: Vec::new() }
+    }
+
+    /// A step whose text asks for these acts, and has any command for them in it.
+    pub fn asking_for(acts: impl IntoIterator<Item = AdvisedAct>, text: impl Into<String>) -> Self {
+        Self { text: text.into(), action: None, acts: acts.into_iter().collect() }
+    }
+
+    /// What the text asks for, apart from `action`. A step from another process has nothing here.
+    pub fn acts(&self) -> &[AdvisedAct] {
+        &self.acts
     }
 }
 
 impl From<String> for NextStep {
     fn from(text: String) -> Self {
-        Self { text, action: None }
+        Self { text, action: None, acts: Vec::new() }
     }
 }
 
@@ -34,7 +47,56 @@ impl From<&str> for NextStep {
     }
 }
 
+/// Something that the command line itself advises. Numbers are the ids of brokers or controllers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AdvisedAct {
+    /// Start the controllers' machines that are down.
+    StartMachines,
+    /// Start our controllers, and go no further.
+    StartControllers,
+    /// Stop the controllers, and move their data directories aside.
+    SetLogsAside,
+    /// Have a controller that has lost its log fetch the leader's.
+    ReplaceLog {
+        /// The controller.
+        controller: i32,
+        /// Whether a rollback must be called off by the same command.
+        cancels_rollback: bool,
+    },
+    /// Roll back what is left of an earlier attempt, and begin again.
+    BeginAnew,
+    /// Start the brokers that are down.
+    StartBrokers,
+    /// Start this broker, or remove what keeps it out of the cluster.
+    BringBrokerBack(i32),
+    /// Move the replicas of this broker to others, if it is gone for good.
+    MoveReplicas(i32),
+    /// Retire this broker, if it is gone for good.
+    RetireBroker(i32),
+    /// Remove the registration of this broker with Kafka's own tool.
+    UnregisterBroker(i32),
+    /// Roll back without this broker.
+    LeaveBrokerBehind(i32),
+    /// Roll back brokers in KRaft mode, if they certainly have no controllers.
+    ReturnStrandedBrokers,
+    /// Make the edits of a file that a broker no longer reads in the one that it does read.
+    RepeatEdits {
+        /// The file that the broker reads.
+        location: String,
+        /// The settings that were edited.
+        keys: Vec<String>,
+    },
+    /// Undo the edits of a file for KRaft mode that can't be carried back.
+    UndoEdits {
+        /// That file.
+        location: String,
+    },
+}
+
 /// Something that an operator asks of the program that runs the controllers.
+///
+/// Controllers send these, and a reader fails on one that it does not know. So advice that only the command line gives
+/// is an [`AdvisedAct`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OperatorAction {
@@ -100,4 +162,17 @@ pub fn list_repair_steps() -> [NextStep; 2] {
         NextStep::by(OperatorAction::Verify, "see where ZooKeeper differs from the log"),
         NextStep::by(OperatorAction::Repair, "make it equal to the log"),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_is_sent_with_its_text_and_its_action_alone() {
+        let step = NextStep::asking_for([AdvisedAct::RetireBroker(4)], "retire it");
+        let sent = serde_json::to_string(&step).unwrap();
+        assert_eq!(sent, r#"{"text":"retire it","action":null}"#);
+        assert_eq!(serde_json::from_str::<NextStep>(&sent).unwrap(), "retire it".into());
+    }
 }

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use diagnostics::{Acceptance, Code, ExitStatus, Failure};
 use metadata_core::id::NodeId;
-use rollout::{Rollout, RolloutOptions, RolloutPorts, StageName};
+use rollout::{MigrationOutcome, RollbackOutcome, Rollout, RolloutOptions, RolloutPorts, StageName};
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::advice::FollowedAdvice;
+use self::advice::ReadAdvice;
 use crate::ports::SimPorts;
 use crate::rules::{RolloutRule, SuccessClaim};
 use crate::world::SimWorld;
@@ -68,7 +69,7 @@ impl SimOperator<'_> {
             }
             let result = self.type_command(command).await;
             _ = self.type_command(TypedCommand::Status).await;
-            if result.as_ref().is_err_and(|failure| format!("{failure:#}").contains("its permit expires within")) {
+            if result.as_ref().is_err_and(|failure| ReadAdvice::of(failure).asks_for_patience()) {
                 sleep(WAITING_TIME).await;
             }
             command = match result {
@@ -96,9 +97,10 @@ impl SimOperator<'_> {
         if failure.remedies().is_empty() {
             world.violate(RolloutRule::EndIsReached, format!("this failure has no next step: {failure}"));
         }
-        advice::repair(failure, world);
+        let advice = ReadAdvice::of(failure);
+        advice.repair(world);
         let is_bold = world.random.bool();
-        advice::find_command(failure, world, is_bold).inspect(|(advice, _)| world.cover(advice, ""))
+        advice.find_command(world, is_bold).inspect(|(advice, _)| world.cover(advice, ""))
     }
 
     /// Returns whether the command has done all that it was typed for. It has not if it was killed, or has stopped
@@ -141,6 +143,9 @@ impl SimOperator<'_> {
         match &result {
             Ok(_) => note("ends".to_owned()),
             Err(failure) => note(format!("fails: {failure:#}")),
+        }
+        if command != TypedCommand::Status {
+            self.world.borrow_mut().failures.extend(result.as_ref().err().map(Failure::exit));
         }
         let has_steps = result.as_ref().is_err_and(|failure| failure.exit() == ExitStatus::AwaitsOperator);
         // Now and then the steps have waited for a review, and the command is run again first.
@@ -187,34 +192,41 @@ impl SimOperator<'_> {
             options,
             RolloutPorts { brokers: ports, controllers: ports, leader: ports, cluster: ports, console: ports },
         );
-        let (line, is_done) = match command {
+        let until = match command {
             TypedCommand::Retire(id) => return rollout.retire_broker(NodeId(id)).await.map(|()| true),
-            TypedCommand::Status => (rollout.survey().await.require_controller().map(|()| String::new())?, true),
-            TypedCommand::Rollback | TypedCommand::RollbackDespiteBrokers => (rollout.roll_back().await?, true),
-            TypedCommand::StartControllers => (rollout.migrate(StageName::Controllers).await?.summarize(), true),
-            TypedCommand::Migrate(until) => rollout
-                .migrate(until)
-                .await
-                .map(|outcome| (outcome.summarize(), outcome.stage().is_none_or(|stage| stage > until)))?,
-            _ => (rollout.migrate(StageName::Finish).await?.summarize(), true),
+            TypedCommand::Status => {
+                rollout.survey().await.require_controller()?;
+                self.check_claim(SuccessClaim::HasController, began);
+                return Ok(true);
+            }
+            TypedCommand::Rollback | TypedCommand::RollbackDespiteBrokers => {
+                let outcome = rollout.roll_back().await?;
+                self.check_claim(SuccessClaim::HasController, began);
+                if outcome == RollbackOutcome::Complete {
+                    self.check_claim(SuccessClaim::IsRolledBack, began);
+                }
+                return Ok(true);
+            }
+            TypedCommand::StartControllers => StageName::Controllers,
+            TypedCommand::Migrate(until) => until,
+            _ => StageName::Finish,
         };
-        self.check_claims(&line, began);
-        Ok(is_done)
+
+        let survey = rollout.migrate(until).await?;
+        self.check_claim(SuccessClaim::HasController, began);
+        if survey.summarize() == MigrationOutcome::Complete {
+            self.check_claim(SuccessClaim::IsMigrated, began);
+        }
+        let is_at_goal = survey.stage().is_none_or(|stage| stage > until);
+        Ok(is_at_goal || !matches!(command, TypedCommand::Migrate(_)))
     }
 
-    fn check_claims(&self, line: &str, began: Instant) {
+    /// Checks that a success was true at some time while the command that has reported it was looking.
+    fn check_claim(&self, claim: SuccessClaim, began: Instant) {
         let world = &mut *self.world.borrow_mut();
-        for (claim, words) in [
-            (SuccessClaim::HasController, ""),
-            (SuccessClaim::IsMigrated, "nothing but Apache Kafka"),
-            (SuccessClaim::IsRolledBack, "zk2kraft is removed"),
-        ] {
-            if line.contains(words) {
-                *world.coverage.entry(format!("{claim:?}")).or_default() += 1;
-                if world.last_true.get(&claim).is_none_or(|at| *at < began || at.elapsed() > SURVEY_TIME_MAX) {
-                    world.violate(RolloutRule::SuccessIsTrue, format!("{claim:?} was reported, and is not true"));
-                }
-            }
+        *world.coverage.entry(format!("{claim:?}")).or_default() += 1;
+        if world.last_true.get(&claim).is_none_or(|at| *at < began || at.elapsed() > SURVEY_TIME_MAX) {
+            world.violate(RolloutRule::SuccessIsTrue, format!("{claim:?} was reported, and is not true"));
         }
     }
 }

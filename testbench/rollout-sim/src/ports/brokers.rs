@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
-use diagnostics::Failure;
+use diagnostics::{AdvisedAct, Failure};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use rollout::port::{
@@ -35,7 +35,9 @@ impl PreparedSwitch for SimSwitch<'_> {
                 && state.is_switched() == state.file.is_for_kraft_mode()
             {
                 let failure = Failure::failed(format!("broker {} has its files, and does not run", self.broker));
-                return Ok(SwitchOutcome::Failed(failure.next(format!("start broker {}", self.broker))));
+                return Ok(SwitchOutcome::Failed(
+                    failure.next_asking_for(AdvisedAct::BringBrokerBack(self.broker), "start it"),
+                ));
             }
             let deliver = OperatorStep::Change(Box::new(|world| world.deliver(delivery)));
             self.ports.operator_steps.borrow_mut().extend([deliver, OperatorStep::AwaitSwitch(outcome)]);

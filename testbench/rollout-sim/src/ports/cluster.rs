@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use control_protocol::roll::{FindingSummary, ReplicaSync};
-use diagnostics::{Code, Failure};
+use diagnostics::{AdvisedAct, Code, Failure, NextStep};
 use metadata_core::id::NodeId;
 use rollout::port::{BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
 
@@ -11,14 +11,15 @@ use crate::world::{LogPhase, SimWorld};
 
 /// The one rule of `check` and of the takeover that this world can break.
 pub(super) fn require_all_brokers(world: &SimWorld) -> Result<(), Failure> {
-    let absent = world.describe_absent();
+    let absent = world.list_absent();
     if absent.is_empty() {
-        Ok(())
-    } else {
-        Err(Failure::blocked("not ready")
-            .whys(absent)
-            .next("start each broker that is down, or move its replicas; then run the same command again"))
+        return Ok(());
     }
+    let acts = absent.iter().copied().map(AdvisedAct::MoveReplicas).chain([AdvisedAct::StartBrokers]);
+    let text = "start each broker that is down, or move its replicas; then run the same command again";
+    Err(Failure::blocked("not ready")
+        .whys(absent.iter().map(|id| format!("broker {id} is absent")))
+        .next(NextStep::asking_for(acts, text)))
 }
 
 #[async_trait(?Send)]

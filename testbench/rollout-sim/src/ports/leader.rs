@@ -52,7 +52,10 @@ impl ActiveController for SimPorts<'_> {
                     _ = broker.registration.take_if(|registration| registration.heard.is_none());
                 }
                 match order.trial_seconds {
-                    Some(_) => world.quorum.roll_back(),
+                    Some(_) => {
+                        world.trials += 1;
+                        world.quorum.roll_back();
+                    }
                     None => world.quorum.phase = LogPhase::InCharge,
                 }
             }

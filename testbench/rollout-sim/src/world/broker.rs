@@ -10,7 +10,7 @@ use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerState, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile};
 use tokio::time::Instant;
 
-use super::fail_fixably;
+use super::{MachineFault, fail_fixably};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProcessMode {
@@ -85,6 +85,7 @@ pub(crate) struct SimBroker {
     pub(crate) edits: BTreeSet<String>,
     pub(crate) process: Option<BrokerProcess>,
     pub(crate) registration: Option<BrokerRegistration>,
+    id: i32,
     runs: i64,
     switch: Option<RunningSwitch>,
 }
@@ -100,6 +101,7 @@ impl SimBroker {
             ..BrokerState::default()
         };
         let mut broker = Self {
+            id,
             state,
             is_listed: true,
             has_replicas: true,
@@ -139,9 +141,7 @@ impl SimBroker {
     }
 
     pub(crate) fn read_state(&self) -> BrokerState {
-        let lost = || {
-            Failure::blocked("its drop-in is gone").next(format!("put back the drop-in for {}", self.state.location))
-        };
+        let lost = || Failure::blocked(MachineFault::DropInLost(self.id).to_string()).next("put it back");
         BrokerState {
             service_fault: (self.state.unused_file.is_some() && !self.has_new_release).then(lost),
             is_running: self.process.is_some(),
@@ -213,13 +213,13 @@ impl SimBroker {
         };
         self.lock()?;
         let is_new = order.writes_file();
-        let refusals = [
-            (!self.has_files_of(&order), "it has just been edited"),
-            (Instant::now() > stop_by, "too late"),
-            (self.is_disk_full && is_new, "no space left"),
-        ];
+        let refusals =
+            [(!self.has_files_of(&order), "it has just been edited"), (Instant::now() > stop_by, "too late")];
         if let Some((_, why)) = refusals.iter().find(|(applies, _)| *applies) {
             return Err(self.fail(why));
+        }
+        if self.is_disk_full && is_new {
+            return Err(fail_fixably(MachineFault::DiskFull(self.id).to_string()));
         }
         let steps: &[_] = match order.target {
             SwitchTarget::MigrationMode | SwitchTarget::PlainMode => {

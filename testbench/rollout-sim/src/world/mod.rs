@@ -1,6 +1,7 @@
 //! Four brokers, three controllers' machines and a ZooKeeper, which advance once a second.
 
 mod broker;
+mod fault;
 mod metadata;
 mod quorum;
 
@@ -10,7 +11,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::time::Duration;
 
-use diagnostics::Failure;
+use diagnostics::{ExitStatus, Failure};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::MetadataRecord;
 use rollout::MigrationRoute;
@@ -19,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use self::broker::BrokerRegistration;
 pub(crate) use self::broker::{OutcomeSlot, ProcessMode, SimBroker};
+pub(crate) use self::fault::MachineFault;
 pub(crate) use self::quorum::{CONTROLLER_IDS, LogPhase, SimController, SimQuorum};
 use crate::ports::CallFault;
 use crate::rules::{RolloutRule, RuleViolation, SuccessClaim};
@@ -66,6 +68,8 @@ pub(crate) struct SimWorld {
     pub(crate) last_true: BTreeMap<SuccessClaim, Instant>,
     pub(crate) events: Vec<String>,
     pub(crate) coverage: BTreeMap<String, u64>,
+    pub(crate) trials: u64,
+    pub(crate) failures: Vec<ExitStatus>,
     pub(crate) violation: Option<RuleViolation>,
     began: Instant,
     /// With the records that it was made from. Most calls find the same.
@@ -89,6 +93,8 @@ impl SimWorld {
             last_true: BTreeMap::new(),
             events: Vec::new(),
             coverage: BTreeMap::new(),
+            trials: 0,
+            failures: Vec::new(),
             violation: None,
             began: Instant::now(),
             last_image: RefCell::new((Vec::new(), MetadataImage::empty())),
@@ -123,7 +129,7 @@ impl SimWorld {
         self.brokers
             .get_mut(&id)
             .filter(|broker| !broker.is_off)
-            .ok_or_else(|| fail_fixably(format!("{} can't be reached", name_host(id))))
+            .ok_or_else(|| fail_fixably(MachineFault::Unreachable(id).to_string()))
     }
 
     pub(crate) fn reach_controller(&mut self, id: i32) -> Result<&mut SimController, Failure> {
@@ -131,7 +137,7 @@ impl SimWorld {
             .machines
             .get_mut(&id)
             .filter(|machine| !machine.is_off)
-            .ok_or_else(|| fail_fixably(format!("{} can't be reached", name_host(id))))
+            .ok_or_else(|| fail_fixably(MachineFault::Unreachable(id).to_string()))
     }
 
     pub(crate) fn cut_power(&mut self, id: i32) {
@@ -155,12 +161,12 @@ impl SimWorld {
             .collect()
     }
 
-    /// Names each broker that has a replica which is not in sync.
-    pub(crate) fn describe_absent(&self) -> Vec<String> {
+    /// The brokers that have a replica which is not in sync.
+    pub(crate) fn list_absent(&self) -> Vec<i32> {
         self.brokers
             .iter()
             .filter(|(_, broker)| broker.has_replicas && !broker.is_in_sync())
-            .map(|(id, _)| format!("broker {id} is absent"))
+            .map(|(id, _)| *id)
             .collect()
     }
 

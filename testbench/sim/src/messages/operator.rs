@@ -9,6 +9,7 @@ use controller::{Controller, RollbackOrder, TakeoverRequest};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
+use metadata_core::message_code::MessageCode;
 use stand_ins::seed::SeededRandom;
 use store_kraft::QuorumSeal;
 use tokio::time::sleep;
@@ -39,6 +40,8 @@ pub(super) struct SimOperator {
     is_hurried: bool,
     /// The last refusal, so that the trace has each only once.
     refusal: String,
+    /// The codes of that refusal.
+    refusal_codes: Vec<String>,
 }
 
 impl SimCluster {
@@ -63,7 +66,7 @@ impl SimOperator {
         let drawn = random.pick([Finalized, Finalized, Finalized, Trial, Rollback(0), Rollback(1), Rollback(2)]);
         let is_hurried = kills_machines(seed);
         let goal = if is_hurried { Finalized } else { drawn };
-        Self { cluster, controllers, random, goal, is_hurried, refusal: String::new() }
+        Self { cluster, controllers, random, goal, is_hurried, refusal: String::new(), refusal_codes: Vec::new() }
     }
 
     /// Returns where the cluster has ended.
@@ -119,7 +122,11 @@ impl SimOperator {
             Some(Ok(answer)) => return Some(answer),
             Some(Err(failure)) => {
                 let refusal = format!("{verb}: {}: {}", failure.what(), failure.reasons().join("; "));
-                self.kill_restarted_brokers(&refusal);
+                self.refusal_codes = failure.list_codes();
+                // A refused permit has the same code, and only asks for patience.
+                if matches!(verb, "rollback" | "takeover") {
+                    self.kill_restarted_brokers();
+                }
                 if refusal != self.refusal {
                     self.cluster.lock().note(&refusal);
                     self.refusal = refusal;
@@ -131,11 +138,17 @@ impl SimOperator {
         None
     }
 
+    /// The brokers about which the last refusal has this code.
+    fn list_named_brokers(&self, code: MessageCode) -> Vec<i32> {
+        let ids = Vec::from_iter(self.cluster.lock().brokers.keys().copied());
+        ids.into_iter().filter(|id| self.refusal_codes.contains(&code.about(id))).collect()
+    }
+
     /// Follows the advice of a rollback that is refused over restarts.
-    fn kill_restarted_brokers(&self, refusal: &str) {
-        let named = refusal.split_once("the restart of these brokers: ").and_then(|(_, rest)| rest.split('.').next());
+    fn kill_restarted_brokers(&self) {
+        let named = self.list_named_brokers(MessageCode::RestartUnseen);
         let mut cluster = self.cluster.lock();
-        for id in named.into_iter().flat_map(|list| list.split(", ")).filter_map(|id| id.parse().ok()) {
+        for id in named {
             cluster.net.state().trace.count("kills that a refused rollback advises", format_args!("broker {id}"));
             cluster.judge.suspect(id);
             cluster.end_run(id, false, Duration::from_secs(60));
@@ -165,7 +178,7 @@ impl SimOperator {
                 return self.goal != OperatorGoal::Trial;
             }
             // As the refusal advises, if a broker was started by hand.
-            if self.refusal.contains("first take them back to ZooKeeper mode") {
+            if !self.list_named_brokers(MessageCode::BrokerInKraftMode).is_empty() {
                 self.return_to_zookeeper_mode().await;
             }
         }

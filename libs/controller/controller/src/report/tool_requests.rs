@@ -51,13 +51,12 @@ fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
         _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
     };
 
+    let mut next = NextStep::from(format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"));
+    next.action = action;
     IgnoredRequestReport {
         path: request.path(),
         reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
-        next: NextStep {
-            text: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
-            action,
-        },
+        next,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use diagnostics::Failure;
+use diagnostics::{AdvisedAct, Failure};
 use kafka_config::Properties;
 use metadata_core::message_code::MessageCode;
 
@@ -85,13 +85,14 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
     if keys.is_empty() {
         return None;
     }
-    let what = format!("{} was edited, but the broker no longer reads it: {keys}", unused.location);
-    Some(Failure::blocked(what).with_code(MessageCode::EditIgnored).next(remedy))
+    let what = format!("{} was edited, but the broker no longer reads it: {}", unused.location, keys.join(", "));
+    let act = AdvisedAct::RepeatEdits { location: location.clone(), keys };
+    Some(Failure::blocked(what).with_code(MessageCode::EditIgnored).next_asking_for(act, remedy))
 }
 
-/// The keys that differ between the two files, separated by commas. Returns `None` unless the checksum in `in_use`
-/// shows that `unused` was edited.
-fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<String> {
+/// The keys that differ between the two files. Returns `None` unless the checksum in `in_use` shows that
+/// `unused` was edited.
+fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<Vec<String>> {
     let checksum = in_use.0.lines().find_map(|line| line.strip_prefix(CHECKSUM_LINE))?;
     if checksum == unused.compute_settings_checksum() {
         return None;
@@ -101,10 +102,10 @@ fn list_edits_by_checksum(unused: &ConfigFile, in_use: &ConfigFile) -> Option<St
     let current = in_use.parse().unwrap_or_default();
     let is_converted = |key: &str| key.starts_with("zookeeper.") || in_use.0.contains(&format!("\n# {key} is "));
     let keys = old.keys().filter(|key| old.get(key) != current.get(key) && !is_converted(key));
-    Some(Vec::from_iter(keys).join(", "))
+    Some(keys.map(str::to_owned).collect())
 }
 
-/// The keys, separated by commas, that were edited in the old file but not in the file for KRaft mode.
+/// The keys that were edited in the old file but not in the file for KRaft mode.
 ///
 /// `before` and `edited` are the old file before the restart and now. `written` and `current` are the file for KRaft
 /// mode as we wrote it and now.
@@ -113,7 +114,7 @@ fn list_edits_by_copies(
     edited: &ConfigFile,
     written: &ConfigFile,
     current: &ConfigFile,
-) -> String {
+) -> Vec<String> {
     let before = parse_operators_settings(before);
     let edited = parse_operators_settings(edited);
     let written = written.parse().unwrap_or_default();
@@ -130,7 +131,7 @@ fn list_edits_by_copies(
         edited.get(key) != before.get(key) && !is_only_for_zookeeper && !is_repeated
     };
     let keys = BTreeSet::from_iter(before.keys().chain(edited.keys()).filter(is_ignored));
-    Vec::from_iter(keys).join(", ")
+    keys.into_iter().map(str::to_owned).collect()
 }
 
 /// Parses a file without our migration block. If the block was edited, it is kept, as part of the operator's settings.

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use diagnostics::Failure;
+use diagnostics::{AdvisedAct, Failure};
 use kafka_config::Properties;
 
 use crate::config_file::ConfigFile;
@@ -100,7 +100,7 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
             refused.join(", ")
         ))
         .why("these settings differ between the two modes, or were edited in both files")
-        .next(format!("make each edit in {old_location}, as ZooKeeper mode needs it; then put back the line that {copies}/server.properties has, and run the same command again")));
+        .next_asking_for(AdvisedAct::UndoEdits { location: location.clone() }, format!("make each edit in {old_location}, as ZooKeeper mode needs it; then put back the line that {copies}/server.properties has, and run the same command again")));
     }
     Ok(ReturnedFile { file: returned, carried: carried.into_iter().map(str::to_owned).collect() })
 }

@@ -215,7 +215,7 @@ pub(crate) fn list_needs(
                     .while_doing(format!("broker {id} can't be inspected"))
                     .next(advise_on_absent_broker(*id));
                 if goal.is_backwards() {
-                    return Err(failure.next(advise_on_leaving_behind([id])));
+                    return Err(failure.next(advise_on_leaving_behind(&[*id].into())));
                 }
                 return Err(failure);
             }

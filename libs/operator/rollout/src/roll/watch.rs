@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use control_protocol::roll::{ListenerOutcome, RollBroker, RollPlace, RollReport};
-use diagnostics::{AcceptedFindings, Code, Failure, format_duration};
+use diagnostics::{AcceptedFindings, AdvisedAct, Code, Failure, format_duration};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use tokio::time::Instant;
@@ -548,7 +548,10 @@ impl<'a> RollWatch<'a> {
         failure = failure.next(format!("or go on without all replicas in sync, with {flag}"));
         for id in self.list_absent() {
             let flag = format_accept_flag(Code::BrokerLeftBehind, [id]);
-            failure = failure.next(format!("if broker {id} can't be returned, leave it behind, with {flag}"));
+            failure = failure.next_asking_for(
+                AdvisedAct::LeaveBrokerBehind(id.0),
+                format!("if broker {id} can't be returned, leave it behind, with {flag}"),
+            );
         }
         failure
     }

@@ -7,7 +7,7 @@ use control_protocol::roll::{
     MessageState, RollBroker, RollDirection, RollObstacle, RollPlace, RollQuestion, RollReport,
 };
 use control_protocol::{BrokerModes, RegisteredMode};
-use diagnostics::{Code, Failure, counted};
+use diagnostics::{AdvisedAct, Code, Failure, counted};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
@@ -123,10 +123,13 @@ impl MigrationStage for BrokersStage {
                 "brokers run in KRaft mode, but ZooKeeper shows neither a migration nor a broker",
             )
             .why("if it was restored from a backup, they may have other controllers, and would lose every newer topic")
-            .next(format!(
-                "if you are sure that they have no controllers, go on with {}",
-                format_accept_flag(Code::BrokerLeftBehind, replaced)
-            )));
+            .next_asking_for(
+                AdvisedAct::ReturnStrandedBrokers,
+                format!(
+                    "if you are sure that they have no controllers, go on with {}",
+                    format_accept_flag(Code::BrokerLeftBehind, replaced)
+                ),
+            ));
         }
 
         let mut lines = Vec::new();

@@ -19,6 +19,7 @@ use crate::port::DataDirState::{Absent, KafkaInCharge, KafkaStarted, Ours, Rolle
 use crate::port::timed::{QUERY, WORK};
 use crate::survey::SurveyedMachine;
 use crate::waits::POLL_INTERVAL;
+use crate::wording::advise_on_lost_logs;
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 /// The controllers may wait 70 s for Prometheus before they hand over.
@@ -262,7 +263,7 @@ impl Rollout<'_> {
             if !self.options.lost_logs.contains(id) {
                 return Err(refusal
                     .why("Kafka's other controllers run without it")
-                    .next(format!("if the machine or its disk was replaced, `zk2kraft migrate --lost-log {id}` has it fetch the leader's log")));
+                    .next(advise_on_lost_logs(&[*id], false)));
             }
 
             self.install_controller(machine, &self.find_outdated(machine).await?).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use control_protocol::{RollbackOrder, TakeoverRequest, describe_kept_topics};
-use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, counted};
+use diagnostics::{AcceptedFindings, AdvisedAct, Code, Failure, NextStep, OperatorAction, counted};
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 
@@ -122,7 +122,10 @@ impl MigrationStage for TakeoverStage {
         {
             return Err(Failure::blocked("the migration has begun, and no controller leads")
                 .whys(survey.controllers.require_all_machines().err().map(|failure| failure.to_string()))
-                .next("start the machines that are down, and mount their disks; then run the same command again")
+                .next_asking_for(
+                    AdvisedAct::StartMachines,
+                    "start the machines that are down, and mount their disks; then run the same command again",
+                )
                 .next(format!("if most logs are lost, {GO_BACK_BY_HAND}")));
         }
         Ok(vec!["A broker will be the controller again.".to_owned()])
@@ -171,7 +174,10 @@ impl MigrationStage for TakeoverStage {
         }
         Err(Failure::failed("the controller role was given back, but the cluster is not healthy")
             .whys(returned.troubles)
-            .next("start each broker that is down, then run the same command again"))
+            .next_asking_for(
+                AdvisedAct::StartBrokers,
+                "start each broker that is down, then run the same command again",
+            ))
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
 use control_protocol::{BrokerModes, RegisteredMode};
-use diagnostics::{AcceptedFindings, Code, Failure};
+use diagnostics::{AcceptedFindings, AdvisedAct, Code, Failure, NextStep};
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -19,9 +19,7 @@ pub(crate) use self::controllers::SurveyedMachine;
 use crate::context::for_each_broker;
 use crate::port::timed::{QUERY, WORK};
 use crate::port::{BrokerState, DataDirState, ZooKeeperHealth, ZooKeeperState};
-use crate::wording::{
-    advise_on_absent_broker, advise_on_replaced_file, advise_on_retirement, find_objection, refuse_all,
-};
+use crate::wording::{add_retirement, advise_on_absent_broker, advise_on_replaced_file, find_objection, refuse_all};
 use crate::{MigrationRoute, Rollout};
 
 /// What each broker's machine shows, or why that is not known, by the broker's id.
@@ -81,7 +79,10 @@ impl ClusterSurvey {
     pub fn require_controller(&self) -> Result<(), Failure> {
         let controllers = &self.controllers;
         let outage = Failure::failed("the cluster has no controller, so no partition gets a new leader");
-        let advice = "start the machines that are down, then run `zk2kraft migrate`";
+        let advice = NextStep::asking_for(
+            [AdvisedAct::StartMachines],
+            "start the machines that are down, then run `zk2kraft migrate`",
+        );
 
         if controllers.is_any_handed_over() {
             let do_most_run =
@@ -100,7 +101,9 @@ impl ClusterSurvey {
             .has_migration()
             .map_err(|failure| failure.while_doing("it is not known whether the cluster has a controller"))?;
         if !has_migration {
-            return Err(outage.why("no broker has that role in ZooKeeper").next("start a broker"));
+            return Err(outage
+                .why("no broker has that role in ZooKeeper")
+                .next_asking_for(AdvisedAct::StartBrokers, "start a broker"));
         }
 
         match controllers.leader() {
@@ -109,9 +112,10 @@ impl ClusterSurvey {
             None if controllers.is_finalized() => {
                 Err(outage.why("none of zk2kraft's controllers is known to be active").next(advice))
             }
-            None => Err(outage
-                .why("none of zk2kraft's controllers is known to be active")
-                .next("start the machines that are down, then run `zk2kraft migrate --until controllers`")),
+            None => Err(outage.why("none of zk2kraft's controllers is known to be active").next(NextStep::asking_for(
+                [AdvisedAct::StartMachines, AdvisedAct::StartControllers],
+                "start the machines that are down, then run `zk2kraft migrate --until controllers`",
+            ))),
         }
     }
 
@@ -146,12 +150,13 @@ fn explain_unfit_broker(
     };
 
     if !state.file.is_for_kraft_mode() {
-        let advice = advise_on_replaced_file(state).unwrap_or_else(|| {
-            format!(
-                "put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml; {}",
-                advise_on_retirement(id)
-            )
-        });
+        let advice = match advise_on_replaced_file(state) {
+            Some(advice) => advice.into(),
+            None => add_retirement(
+                &"put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml".into(),
+                id,
+            ),
+        };
         let failure = Failure::blocked(format!("broker {id} can't start in KRaft mode with {}", state.location));
         return Some(failure.next(advice));
     }

@@ -2,17 +2,17 @@
 //! has counted.
 
 use control_protocol::roll::RollDirection;
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{AdvisedAct, Failure, OperatorAction};
 use futures::future::try_join_all;
 use metadata_core::message_code::MessageCode;
 
 use super::lockout::refuse_lockout;
-use super::startup::BEGIN_ANEW;
+use super::startup::advise_beginning_anew;
 use crate::pending::change_together;
 use crate::port::timed::{QUERY, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
 use crate::survey::SurveyedMachine;
-use crate::wording::GO_BACK_BY_HAND;
+use crate::wording::{GO_BACK_BY_HAND, advise_on_lost_logs};
 use crate::{ClusterSurvey, Rollout, RolloutOptions};
 
 /// The machines that have lost their log, and must join the quorum again. After the finalization none is returned,
@@ -28,7 +28,7 @@ pub(super) fn find_lost_logs<'a>(
 ) -> Result<Vec<&'a SurveyedMachine>, Failure> {
     if let Some(machine) = survey.controllers.select(|state| state.data_dir == DataDirState::Outdated).first() {
         return Err(Failure::blocked(format!("{} has missed the last rollback, and still has that log", machine.host))
-            .next("`zk2kraft rollback` removes it; then begin again"));
+            .next_asking_for(AdvisedAct::BeginAnew, "`zk2kraft rollback` removes it; then begin again"));
     }
     let empty = survey.controllers.select(|state| state.data_dir == DataDirState::Absent);
     if empty.is_empty() || survey.controllers.is_finalized() {
@@ -59,17 +59,8 @@ pub(super) fn find_lost_logs<'a>(
     if is_going_back && !options.cancels_rollback {
         return Err(refusal.next_by(OperatorAction::RollBack, "or finish the rollback, which needs only a majority"));
     }
-    let mut flags = String::new();
     // Each of the two flags alone would be refused, with the advice to use the other.
-    if is_going_back {
-        flags += " --cancel-rollback";
-    }
-    for machine in &empty {
-        flags += &format!(" --lost-log {}", machine.id);
-    }
-    Err(refusal.next(format!(
-        "if the machine or its disk was replaced, `zk2kraft migrate{flags}` has it fetch the leader's log"
-    )))
+    Err(refusal.next(advise_on_lost_logs(&Vec::from_iter(empty.iter().map(|machine| machine.id)), is_going_back)))
 }
 
 impl Rollout<'_> {
@@ -93,7 +84,7 @@ impl Rollout<'_> {
                 .start_until(
                     |machine| machine.data_dir() == Some(DataDirState::Ours),
                     |controllers| controllers.leader().is_some(),
-                    BEGIN_ANEW,
+                    advise_beginning_anew(),
                 )
                 .await?;
             let lost_members = lost.into_iter().filter(|machine| with_leader.find_member(machine.id).is_some());

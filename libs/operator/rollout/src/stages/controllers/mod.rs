@@ -9,7 +9,7 @@ mod startup;
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use diagnostics::Failure;
+use diagnostics::{AdvisedAct, Failure};
 use futures::future::try_join_all;
 
 use super::{MigrationStage, StageName, StageResult};
@@ -49,7 +49,7 @@ impl MigrationStage for ControllersStage {
             return Err(Failure::blocked(format!(
                 "broker {id} is still set up for the controllers of an earlier attempt"
             ))
-            .next("`zk2kraft rollback` returns it; then begin again"));
+            .next_asking_for(AdvisedAct::BeginAnew, "`zk2kraft rollback` returns it; then begin again"));
         }
 
         // A rollback may still be restarting brokers to remove their migration settings. Its controllers have stopped,
@@ -58,7 +58,10 @@ impl MigrationStage for ControllersStage {
             && survey.controllers.count_data_dirs(|dir| dir == DataDirState::RolledBack) > 0
         {
             return Err(Failure::blocked("a rollback has given the controller role back, and has not ended")
-                .next("`zk2kraft rollback` removes the migration settings and the controllers; then begin again"));
+                .next_asking_for(
+                    AdvisedAct::BeginAnew,
+                    "`zk2kraft rollback` removes the migration settings and the controllers; then begin again",
+                ));
         }
 
         // Nothing is copied to a machine before the cluster has passed the checks.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use diagnostics::Failure;
+use diagnostics::{AdvisedAct, Failure, NextStep};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -16,8 +16,11 @@ use crate::{ControllerSurvey, Rollout};
 /// A controller reads its whole log before it answers.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
 
-pub(super) const BEGIN_ANEW: &str =
-    "if one still has the log of an earlier attempt, `zk2kraft rollback` removes all, and you can begin anew";
+pub(super) fn advise_beginning_anew() -> NextStep {
+    let text =
+        "if one still has the log of an earlier attempt, `zk2kraft rollback` removes all, and you can begin anew";
+    NextStep::asking_for([AdvisedAct::BeginAnew], text)
+}
 
 impl Rollout<'_> {
     pub(crate) async fn start_controller(
@@ -61,7 +64,7 @@ impl Rollout<'_> {
             .start_until(
                 is_wanted,
                 |controllers| do_all_run(controllers) || controllers.is_any_handed_over(),
-                BEGIN_ANEW,
+                advise_beginning_anew(),
             )
             .await?;
         if started.is_any_handed_over() {
@@ -79,7 +82,7 @@ impl Rollout<'_> {
         self.start_until(
             is_wanted,
             |controllers| controllers.is_quorum_complete() || controllers.is_finalized(),
-            BEGIN_ANEW,
+            advise_beginning_anew(),
         )
         .await
         .map(drop)
@@ -97,8 +100,12 @@ impl Rollout<'_> {
             let do_all_run = controllers.machines.iter().all(|machine| !has_log(machine) || machine.status().is_some());
             do_all_run && (controllers.leader().is_some() || !controllers.has_majority(|dir| dir == DataDirState::Ours))
         };
-        self.start_until(has_log, |controllers| is_enough(controllers) || controllers.is_any_handed_over(), BEGIN_ANEW)
-            .await?;
+        self.start_until(
+            has_log,
+            |controllers| is_enough(controllers) || controllers.is_any_handed_over(),
+            advise_beginning_anew(),
+        )
+        .await?;
         for SurveyedMachine { id, host, .. } in stopped {
             self.console.print_event(&format!("started controller {id} on {host}"));
         }
@@ -112,7 +119,7 @@ impl Rollout<'_> {
         &self,
         should_start: impl Fn(&SurveyedMachine) -> bool,
         is_enough: impl Fn(&ControllerSurvey) -> bool,
-        last_resort: &str,
+        last_resort: NextStep,
     ) -> Result<ControllerSurvey, Failure> {
         let deadline = Instant::now() + STARTED_WITHIN;
         let mut has_tried = false;
