@@ -7,7 +7,7 @@ use diagnostics::Failure;
 use rollout_sim::{RolloutHistory, list_event_kinds, list_sweep_seeds, run_history};
 use terminal::{Shell, VerbOutcome, VerbResult};
 
-use crate::verb::{RunLimit, not_run};
+use crate::verb::{RunLimit, not_run, require_all_events};
 
 fn judge(seed: u64, history: &RolloutHistory) -> Result<(), Failure> {
     let Some(violation) = &history.violation else { return Ok(()) };
@@ -36,7 +36,7 @@ pub(super) fn run_one(seed: u64, shell: &Shell) -> VerbResult {
 }
 
 /// Takes turns between random histories from `first_seed` on, and those with a single fault, until all of these have run.
-pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
+pub(super) fn run_many(limit: RunLimit, first_seed: u64, is_fixed: bool) -> VerbResult {
     let sweep = list_sweep_seeds().map_err(not_run)?;
     let began = Instant::now();
     let mut coverage = BTreeMap::<String, u64>::new();
@@ -53,6 +53,9 @@ pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
     }
     let swept = random.min(sweep.len());
     let missing = Vec::from_iter(list_event_kinds().into_iter().filter(|kind| !coverage.contains_key(kind)));
+    if is_fixed {
+        require_all_events(&missing, &serde_json::json!(coverage))?;
+    }
     let summary = format!(
         "{random} random histories from seed {first_seed} on, and {swept} of the {} with one fault at one call: no violations",
         sweep.len()

@@ -32,7 +32,8 @@ pub(crate) struct SimArgs {
     #[arg(long, value_name = "N", default_value_t = 10)]
     seconds: u64,
 
-    /// Instead, run N new histories, however long they take. With --from the run is repeatable
+    /// Instead, run N new histories, however long they take. With --from the run is repeatable, and fails if a kind of
+    /// event never happened
     #[arg(long, value_name = "N", conflicts_with_all = ["seed", "seconds", "mutant"])]
     histories: Option<u64>,
 
@@ -70,10 +71,11 @@ pub(crate) fn run(args: &SimArgs, shell: &Shell) -> VerbResult {
         Some(count) => RunLimit::Histories(count),
         None => RunLimit::Time(Duration::from_secs(args.seconds)),
     };
+    let is_fixed = args.histories.is_some() && args.from.is_some();
     if args.rollout {
         return match args.seed {
             Some(seed) => super::rollout::run_one(seed, shell),
-            None => super::rollout::run_many(limit, choose_first_seed(args.from)?),
+            None => super::rollout::run_many(limit, choose_first_seed(args.from)?, is_fixed),
         };
     }
     if args.list_mutants {
@@ -90,7 +92,7 @@ pub(crate) fn run(args: &SimArgs, shell: &Shell) -> VerbResult {
             one(seed, mutant.map_or(play, SimMutant::play), mutant)
         }
         (None, Some(mutant)) => find(mutant, shell),
-        (None, None) => many(limit, args.from, args.messages, shell),
+        (None, None) => many(limit, args.from, args.messages, is_fixed, shell),
     }
 }
 
@@ -249,7 +251,7 @@ fn choose_first_seed(from: Option<u32>) -> Result<u64, Failure> {
 }
 
 /// Runs the kept seeds, then new ones.
-fn many(limit: RunLimit, from: Option<u32>, only_messages: bool, shell: &Shell) -> VerbResult {
+fn many(limit: RunLimit, from: Option<u32>, only_messages: bool, is_fixed: bool, shell: &Shell) -> VerbResult {
     let mut kept = crate::seeds::kept().map_err(not_run)?;
     kept.retain(|kept| (kept.play == HistoryKind::Messages) == only_messages);
     let first_fresh = choose_first_seed(from)?;
@@ -301,10 +303,31 @@ fn many(limit: RunLimit, from: Option<u32>, only_messages: bool, shell: &Shell) 
     });
     drop(progress);
     let account = account.into_inner();
-    conclude(account, crate::kinds(only_messages), kept.len(), first_fresh, began.elapsed())
+    conclude(account, crate::kinds(only_messages), kept.len(), first_fresh, began.elapsed(), is_fixed)
 }
 
-fn conclude(account: SimTotals, kinds: Vec<&str>, kept: usize, first_fresh: u64, took: Duration) -> VerbResult {
+/// Fails unless every kind of event has happened, because no rule was tested against one that has not. A search with new
+/// seeds may miss a rare event by chance, so this is only for runs that always have the same histories.
+pub(super) fn require_all_events(missing: &[impl ToString], coverage: &Value) -> Result<(), Failure> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let missing = Vec::from_iter(missing.iter().map(ToString::to_string));
+    Err(Failure::failed("no rule was broken, but some kinds of events never happened")
+        .whys(missing.iter().cloned())
+        .next("if these histories had them before, find out why they no longer do; otherwise run more histories")
+        .field("coverage", coverage)
+        .field("never_happened", missing))
+}
+
+fn conclude(
+    account: SimTotals,
+    kinds: Vec<&str>,
+    kept: usize,
+    first_fresh: u64,
+    took: Duration,
+    is_fixed: bool,
+) -> VerbResult {
     if let Some(error) = account.error {
         return Err(not_run(error));
     }
@@ -321,6 +344,9 @@ fn conclude(account: SimTotals, kinds: Vec<&str>, kept: usize, first_fresh: u64,
     if let Some(failure) = account.broken.as_ref().and_then(|history| report_violation(history, None)) {
         return Err(fields.into_iter().fold(failure, |failure, (key, value)| failure.field(key, value)));
     }
+    if is_fixed {
+        require_all_events(&missing, &json!(account.coverage))?;
+    }
     let mut outcome = VerbOutcome::done()
         .add_line(format!("{} histories, {kept} of them from kept seeds, the new ones from seed {first_fresh} on: no violations ({rate:.1} per second)", account.histories));
     for (kind, count) in &account.coverage {
@@ -330,4 +356,20 @@ fn conclude(account: SimTotals, kinds: Vec<&str>, kept: usize, first_fresh: u64,
         outcome = outcome.add_line(format!("not covered in this run: {}", missing.join(", ")));
     }
     Ok(fields.into_iter().fold(outcome, |outcome, (key, value)| outcome.field(key, value)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_fixed_run_fails_for_an_event_that_never_happened() {
+        let end = |kinds: &[&str], is_fixed| {
+            let totals = SimTotals { histories: 1, coverage: [("kills", 1)].into(), ..SimTotals::default() };
+            conclude(totals, kinds.to_vec(), 0, 1, Duration::ZERO, is_fixed)
+        };
+        assert!(end(&["kills"], true).is_ok());
+        assert!(end(&["kills", "restores"], false).is_ok());
+        assert_eq!(end(&["kills", "restores"], true).unwrap_err().reasons(), ["restores"]);
+    }
 }
