@@ -56,6 +56,9 @@ const QUOTA: &str = "producer_byte_rate";
 const CONFIG: &str = "segment.jitter.ms";
 const PRINCIPAL: &str = "User:eve";
 
+/// Brokers before Kafka 3.3 know no later version of the requests for ACLs.
+const ACLS_VERSION: i16 = 2;
+
 /// Kafka's code for the source of a config that a client has set.
 const OF_THE_TOPIC: i8 = 1;
 
@@ -84,7 +87,8 @@ impl ChurnedSetting {
                     .with_host(text("*"))
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
-                let answer = broker.ask(&CreateAclsRequest::default().with_creations(vec![right]), 3).await?;
+                let answer =
+                    broker.ask(&CreateAclsRequest::default().with_creations(vec![right]), ACLS_VERSION).await?;
                 check_codes(answer.results.iter().map(|result| result.error_code))
             }
             Self::Right(topic) => {
@@ -96,7 +100,7 @@ impl ChurnedSetting {
                     .with_host_filter(Some(text("*")))
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
-                let answer = broker.ask(&DeleteAclsRequest::default().with_filters(vec![right]), 3).await?;
+                let answer = broker.ask(&DeleteAclsRequest::default().with_filters(vec![right]), ACLS_VERSION).await?;
                 let filters = answer.filter_results.iter();
                 let entries = filters.clone().flat_map(|filter| &filter.matching_acls).map(|entry| entry.error_code);
                 check_codes(filters.map(|filter| filter.error_code).chain(entries))
@@ -136,7 +140,7 @@ impl ChurnedSetting {
                     .with_host_filter(Some(text("*")))
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
-                let answer = broker.ask(&request, 3).await?;
+                let answer = broker.ask(&request, ACLS_VERSION).await?;
                 check_code(answer.error_code)?;
                 Ok((!answer.resources.is_empty()).then_some(1))
             }
