@@ -16,6 +16,8 @@ use testbed::reserve_port;
 use workload::populate::{CreatedMetadata, consume, first_user, owners};
 use workload::view::{ClusterAddress, ClusterListing, write_login};
 
+use super::PartFindings;
+
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;
 
@@ -153,6 +155,23 @@ impl BootedCluster {
         differences.extend(self.check_logins(made).await?);
         differences.extend(self.check_messages(made).await?);
         Ok(differences)
+    }
+
+    /// As [`Self::find_differences`], for the findings of a part. Each problem begins with `label`.
+    pub(super) async fn compare(
+        &self,
+        before: &ClusterListing,
+        made: &CreatedMetadata,
+        label: &str,
+        findings: &mut PartFindings,
+    ) -> Result<(), Failure> {
+        for difference in self.find_differences(before, made).await? {
+            findings.add_problem(format!("{label}: {difference}"));
+        }
+        findings.count_checks("Kafka's tools show a thing as before", before.counts().values().sum::<usize>());
+        findings.count_checks("a user or a token can still log in", made.users.len() + made.tokens.len());
+        findings.count_checks("a topic still has its messages", made.messages.len());
+        Ok(())
     }
 
     /// Waits until followers are in sync again, which takes a moment.

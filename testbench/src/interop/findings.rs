@@ -1,5 +1,7 @@
 //! The findings of a part.
 
+use std::collections::BTreeMap;
+
 use diagnostics::FailureFields;
 use serde::Serialize;
 
@@ -35,11 +37,12 @@ impl From<RunVerdict> for &str {
     }
 }
 
-/// The findings of a part. The part passes if none of them is a problem.
+/// The findings of a part. The part passes if it has checked something, and has found no problem.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartFindings {
     lines: Vec<String>,
     fields: FailureFields,
+    checks: BTreeMap<String, u64>,
     broken: Vec<String>,
     not_run: Vec<String>,
 }
@@ -60,7 +63,23 @@ impl PartFindings {
         self.fields.insert(key.to_owned(), serde_json::to_value(value).unwrap_or_default());
     }
 
-    /// Adds a problem.
+    /// Counts one check of a promise, which has found `problem` unless it `holds`.
+    pub fn check(&mut self, promise: &str, holds: bool, problem: impl Into<String>) {
+        self.count_checks(promise, 1);
+        if !holds {
+            self.add_problem(problem);
+        }
+    }
+
+    /// Counts the things for which a promise was checked. If there were none, the part has not run completely.
+    pub fn count_checks(&mut self, promise: &str, things: impl TryInto<u64>) {
+        match things.try_into() {
+            Ok(things @ 1..) => *self.checks.entry(promise.to_owned()).or_default() += things,
+            _ => self.add_not_run(format!("this was not checked for anything: {promise}")),
+        }
+    }
+
+    /// Adds a problem that one of the counted checks has found.
     pub fn add_problem(&mut self, what: impl Into<String>) {
         self.broken.push(what.into());
     }
@@ -71,7 +90,7 @@ impl PartFindings {
     }
 
     pub(crate) fn verdict(&self) -> RunVerdict {
-        RunVerdict::of(self.broken.is_empty(), self.not_run.is_empty())
+        RunVerdict::of(self.broken.is_empty(), self.list_not_run().is_empty())
     }
 
     /// The lines for people.
@@ -84,13 +103,50 @@ impl PartFindings {
         &self.fields
     }
 
+    /// How often each promise was checked.
+    pub fn checks(&self) -> &BTreeMap<String, u64> {
+        &self.checks
+    }
+
     /// The problems.
     pub fn what_is_broken(&self) -> &[String] {
         &self.broken
     }
 
     /// Everything that did not run.
-    pub fn what_did_not_run(&self) -> &[String] {
-        &self.not_run
+    pub fn list_not_run(&self) -> Vec<String> {
+        if self.checks.is_empty() && self.not_run.is_empty() {
+            return vec!["it has checked nothing".to_owned()];
+        }
+        self.not_run.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_holds_only_if_each_of_its_promises_was_checked_for_something() {
+        use RunVerdict::{Broken, Holds, NotRun};
+        // How many messages were read in each run, and the result of another check.
+        let rows: [(&[u64], Option<bool>, RunVerdict); 6] = [
+            (&[], None, NotRun),
+            (&[9], None, Holds),
+            (&[], Some(true), Holds),
+            (&[0], Some(true), NotRun),
+            (&[9, 0], None, NotRun),
+            (&[9], Some(false), Broken),
+        ];
+        for (messages, has_leader, expected) in rows {
+            let mut findings = PartFindings::new();
+            for count in messages {
+                findings.count_checks("a message is there", *count);
+            }
+            if let Some(holds) = has_leader {
+                findings.check("there is a leader", holds, "there is none");
+            }
+            assert_eq!(findings.verdict(), expected, "{messages:?}, {has_leader:?}");
+        }
     }
 }

@@ -35,9 +35,7 @@ async fn export_and_boot(
     let exported = source.export(findings).await?;
     lab.note(format_args!("booting Kafka {} on it", new.release()));
     let mut booted = BootedCluster::start(&source.boot(&new, &exported)).await?;
-    for difference in booted.find_differences(&source.expected(&exported.object), &source.made).await? {
-        findings.add_problem(format!("{old}: {difference}"));
-    }
+    booted.compare(&source.expected(&exported.object), &source.made, &old.to_string(), findings).await?;
     let level = raise_metadata_version(&new, booted.bootstrap()).await?;
     booted.stop().await?;
     let shown = source.before.counts();

@@ -151,47 +151,47 @@ impl<'a> SourceCluster<'a> {
         self.cluster.run.step("export --dry-run");
         let tried =
             run_to_success("the dry run", self.build_command(&dir, &["--dry-run", "--convert-brokers"])?).await?;
-        if dir.exists() || self.digest_files()? != files {
-            findings.add_problem("a dry run wrote something");
-        }
+        let is_untouched = !dir.exists() && self.digest_files()? == files;
+        findings.check("a dry run writes nothing", is_untouched, "a dry run wrote something");
         let aside = self.cluster.run.folder.join("aside");
         let lacks_topic_ids = tried["without_topic_id"].as_array().is_some_and(|topics| !topics.is_empty());
         let (status, alone) = run_for_output(self.build_command(&aside, &[])?).await?;
-        if status.code() != Some(if lacks_topic_ids { 3 } else { 0 }) {
-            findings.add_problem(format!(
-                "the export alone must be refused if replicas lack topic ids, and only then: {alone}"
-            ));
-        }
-        if self.digest_files()? != files {
-            findings.add_problem("an export without the option to convert the brokers' directories changed them");
-        }
+        findings.check(
+            "the export alone is refused if replicas lack topic ids, and only then",
+            status.code() == Some(if lacks_topic_ids { 3 } else { 0 }),
+            format!("the export alone has ended with {status}: {alone}"),
+        );
+        findings.check(
+            "the export alone leaves the brokers' directories as they are",
+            self.digest_files()? == files,
+            "an export without the option to convert the brokers' directories changed them",
+        );
         self.cluster.run.step("export");
         let object = run_to_success("the export", self.build_command(&dir, &["--convert-brokers"])?).await?;
         for field in ["records", "by_type", "files"] {
-            if tried[field] != object[field] {
-                findings.add_problem(format!(
-                    "{field} of the dry run are {}, and {} were written",
-                    tried[field], object[field]
-                ));
-            }
+            findings.check(
+                "the dry run announces what is written",
+                !object[field].is_null() && tried[field] == object[field],
+                format!("{field} of the dry run are {}, and {} were written", tried[field], object[field]),
+            );
         }
         for file in object["files"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            if !Path::new(file).is_file() {
-                findings.add_problem(format!("{file} should have been written, but is missing"));
-            }
+            let problem = format!("{file} should have been written, but is missing");
+            findings.check("a file that the export names exists", Path::new(file).is_file(), problem);
         }
         self.check_untouched(&files, &object, findings)?;
-        if self.read_znodes().await? != znodes {
-            findings.add_problem("the content of ZooKeeper has changed");
-        }
+        let is_unchanged = self.read_znodes().await? == znodes;
+        findings.check("ZooKeeper is unchanged", is_unchanged, "the content of ZooKeeper has changed");
         let (status, again) = run_for_output(self.build_command(&dir, &["--convert-brokers"])?).await?;
         // Only the reason for a formatted directory names the cluster that it belongs to.
         let names = [dir.display().to_string(), again["cluster_id"].as_str().unwrap_or_default().to_owned()];
         let is_named =
             cluster::list_texts(&again["reasons"]).iter().any(|reason| names.iter().all(|name| reason.contains(name)));
-        if status.code() != Some(3) || !is_named {
-            findings.add_problem(format!("a second export into the same directory was not refused: {again}"));
-        }
+        findings.check(
+            "a second export into the same directory is refused",
+            status.code() == Some(3) && is_named,
+            format!("a second export into the same directory was not refused: {again}"),
+        );
         Ok(ExportResult { dir, object })
     }
 
@@ -205,6 +205,7 @@ impl<'a> SourceCluster<'a> {
     ) -> Result<(), Failure> {
         let named: Vec<&str> = object["files"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         let after = self.digest_files()?;
+        findings.count_checks("a broker's file is unchanged, unless the export names it", before.len());
         for (path, hash) in before {
             let name = path.display().to_string();
             let is_lock = path.file_name().is_some_and(|name| name == ".lock");
@@ -214,9 +215,11 @@ impl<'a> SourceCluster<'a> {
         }
         for dir in self.log_dirs() {
             let original = before.get(&dir.join("meta.properties"));
-            if original.is_none() || after.get(&dir.join(kafka_log::BACKUP)) != original {
-                findings.add_problem(format!("{} has no true copy of meta.properties", dir.display()));
-            }
+            findings.check(
+                "a log directory has a copy of its old meta.properties",
+                original.is_some() && after.get(&dir.join(kafka_log::BACKUP)) == original,
+                format!("{} has no true copy of meta.properties", dir.display()),
+            );
         }
         Ok(())
     }

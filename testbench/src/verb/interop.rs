@@ -78,6 +78,7 @@ struct PartReport {
     result: RunVerdict,
     reasons: Vec<String>,
     seconds: f64,
+    checks: BTreeMap<String, u64>,
     #[serde(flatten)]
     fields: FailureFields,
 }
@@ -139,8 +140,9 @@ async fn run_part(part: &InteropPart, lab: &InteropLab, quick: bool) -> Result<P
     Ok(PartReport {
         part: part.name(),
         result: findings.verdict(),
-        reasons: [findings.what_is_broken(), findings.what_did_not_run()].concat(),
+        reasons: [findings.what_is_broken(), &findings.list_not_run()].concat(),
         seconds: started.elapsed().as_secs_f64().round(),
+        checks: findings.checks().clone(),
         fields: findings.fields().clone(),
     })
 }

@@ -19,7 +19,7 @@ pub fn check_comparison(object: &Value) -> Option<String> {
     (object["divergent_znodes"] == 0).then(|| format!("{compared} znodes compared, 0 diverge"))
 }
 
-/// Histories were simulated. Events that never happened are reported.
+/// Histories were simulated. Events that never happened are reported; a run with fixed seeds fails by itself then.
 pub fn check_histories(object: &Value) -> Option<String> {
     let histories = read_positive(&object["histories"])?;
     let seed = object["first_fresh_seed"].as_u64()?;
@@ -41,18 +41,15 @@ pub fn check_twin(object: &Value) -> Option<String> {
     Some(format!("{answers} answers compared, from seed {} on", object["first_seed"]))
 }
 
-/// The one part of `interop` that has run holds, and each of its scenarios has checked something.
+/// The one part of `interop` that has run holds, and has checked each of its promises for something.
 pub fn check_part(object: &Value) -> Option<String> {
     let [part] = object["parts"].as_array()?.as_slice() else { return None };
     if part["result"] != "holds" {
         return None;
     }
-    let Some(scenarios) = read_filled(&part["scenarios"]) else { return Some("it holds".to_owned()) };
-    let mut checks = 0;
-    for scenario in scenarios {
-        checks += read_filled(&scenario["checks"])?.len();
-    }
-    Some(format!("{checks} checks hold"))
+    let promises = part["checks"].as_object().filter(|promises| !promises.is_empty())?;
+    let checks: u64 = promises.values().map(read_positive).sum::<Option<_>>()?;
+    Some(format!("promises: {}, checks: {checks}, and all hold", promises.len()))
 }
 
 /// The simulator has seen a rule broken.
@@ -79,15 +76,17 @@ mod tests {
     #[test]
     fn each_judge_refuses_a_run_that_has_shown_too_little() {
         // An object that passes, and a replacement that spoils it.
-        let rows: [(OutputJudge, &str, &str, &str); 11] = [
+        let rows: [(OutputJudge, &str, &str, &str); 13] = [
             (check_comparison, r#"{"divergent_znodes":0,"compared_znodes":9}"#, "9", "0"),
             (check_comparison, r#"{"divergent_znodes":0,"compared_znodes":9}"#, "0", "1"),
             (check_comparison, r#"{"divergent_znodes":0,"compared_znodes":9}"#, "divergent", "other"),
             (check_histories, r#"{"histories":9,"first_fresh_seed":7,"never_happened":[]}"#, "9", "0"),
             (check_fleet, r#"{"fleets":[{"restarts":[{}]}]}"#, "[{}]", "[]"),
             (check_twin, r#"{"counts":{"compared":{"answers":9}}}"#, "9", "0"),
-            (check_part, r#"{"parts":[{"result":"holds"}]}"#, "holds", "not run"),
-            (check_part, r#"{"parts":[{"result":"holds","scenarios":[{"checks":[1]},{"checks":[2]}]}]}"#, "2", ""),
+            (check_part, r#"{"parts":[{"result":"holds","checks":{"a":1}}]}"#, "holds", "not run"),
+            (check_part, r#"{"parts":[{"result":"holds","checks":{"a":1}}]}"#, "checks", "other"),
+            (check_part, r#"{"parts":[{"result":"holds","checks":{"a":1}}]}"#, r#""a":1"#, ""),
+            (check_part, r#"{"parts":[{"result":"holds","checks":{"a":1,"b":2}}]}"#, "2", "0"),
             (find_broken_rule, r#"{"invariant":"MSG-1"}"#, "invariant", "error"),
             (find_broken_check, r#"{"parts":[{"result":"broken"}]}"#, "broken", "not run"),
             (find_difference, r#"{"failures":[{"differences":[{}]}]}"#, "[{}]", "[]"),

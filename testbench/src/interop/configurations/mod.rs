@@ -88,6 +88,10 @@ pub(super) async fn run(lab: &InteropLab, named: &[String], quick: bool) -> Resu
         for problem in &crossed.problems {
             findings.add_problem(format!("{}: {problem}", crossed.configuration));
         }
+        findings.count_checks(
+            "a release starts in KRaft mode, and its listeners answer as before",
+            crossed.as_before.len(),
+        );
         if crossed.problems.is_empty()
             && let Some(file) = golden::renew(shape)?
         {

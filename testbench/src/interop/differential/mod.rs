@@ -142,6 +142,8 @@ async fn compare_content(
     let kafkas = kafkas::start(lab, kafka, &content, ours.log.replicas()).await?.finish().await?;
     let (verdict, broken) = compare_migrations(&content.name, &kafkas, &ours);
     findings.add_line(line(&verdict));
+    let compared = verdict.equal + verdict.unexplained + verdict.explained.values().sum::<u64>();
+    findings.count_checks("a record is the same in both logs, or its difference is explained", compared);
     for what in broken {
         findings.add_problem(what);
     }
@@ -282,10 +284,11 @@ mod tests {
     #[test]
     fn what_failed_on_its_way_did_not_run() {
         let mut findings = PartFindings::new();
+        findings.count_checks("it works", 1);
         assert_eq!(report_failure("a", Ok(1), &mut findings), Some(1));
         assert_eq!(findings.verdict(), crate::interop::RunVerdict::Holds);
         assert_eq!(report_failure::<i32>("b", Err(Failure::failed("no Java")), &mut findings), None);
-        assert!(findings.what_did_not_run()[0].starts_with("b: "));
+        assert!(findings.list_not_run()[0].starts_with("b: "));
     }
 
     #[test]

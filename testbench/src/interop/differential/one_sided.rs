@@ -203,6 +203,7 @@ pub(super) async fn check_cases(
     let mut reasons = ours::refuse(lab, &content).await?;
     let kafkas = kafkas::start(lab, kafka, &content, ours.replicas()).await?.finish().await?;
     let differences = compare(&kafkas.log.copy, &ours.copy).differences;
+    findings.count_checks("Kafka copies what we refuse in the way that is described", differences.len());
     for what in broken_outcomes(differences) {
         findings.add_problem(what);
     }
@@ -215,10 +216,12 @@ pub(super) async fn check_cases(
             OwnBehaviour::Refuse(_) => reasons.extend(ours::refuse(lab, &content).await?),
             OwnBehaviour::Migrate => drop(ours::migrate(lab, &content).await?),
         }
-        if kafkas::start(lab, kafka, &content, ours.replicas()).await?.fail(words).await? {
-            findings.add_problem(format!("Kafka was to fail at {}, and copied it", case.what));
-        }
+        let has_copied = kafkas::start(lab, kafka, &content, ours.replicas()).await?.fail(words).await?;
+        let problem = format!("Kafka was to fail at {}, and copied it", case.what);
+        findings.check("Kafka fails where it is said to", !has_copied, problem);
     }
+    let refused = ONE_SIDED.iter().filter(|case| matches!(case.ours, OwnBehaviour::Refuse(_)));
+    findings.count_checks("we name a znode that we refuse", refused.count());
     for what in broken_reasons(&reasons) {
         findings.add_problem(what);
     }

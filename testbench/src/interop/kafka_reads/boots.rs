@@ -36,9 +36,7 @@ pub(super) async fn run(lab: &InteropLab, quick: bool, findings: &mut PartFindin
     let exported = kill_and_finish(lab, &source, findings).await?;
     lab.note("booting Kafka 3.9 on it");
     let mut booted = BootedCluster::start(&source.boot(&kafka, &exported)).await?;
-    for difference in booted.find_differences(&source.expected(&exported.object), &source.made).await? {
-        findings.add_problem(difference);
-    }
+    booted.compare(&source.expected(&exported.object), &source.made, "after the kills", findings).await?;
     booted.stop().await?;
     let shown = source.before.counts();
     findings.add_line(format!(
@@ -102,6 +100,7 @@ async fn kill_and_finish(
     if kills < KILLS {
         findings.add_not_run(format!("of {TRIES_MAX} exports only {kills} were killed before they were done"));
     }
+    findings.count_checks("a killed export leaves a directory that the next one recognizes", kills);
     findings.add_field("kills", kills);
     findings.add_field("kills_while_writing", begun);
     let object =

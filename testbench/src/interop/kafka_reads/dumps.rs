@@ -118,9 +118,7 @@ async fn ask(
                 findings
                     .add_problem(format!("{place}: {name}: {} bytes at its end are not a batch", theirs.torn_bytes));
             }
-            if theirs.batches.is_empty() {
-                findings.add_problem(format!("{place}: {name} has no batch"));
-            }
+            findings.check("a file has batches", !theirs.batches.is_empty(), format!("{place}: {name} has no batch"));
             check_dumps(findings, &format!("{place}: {name}"), differences);
             for (kind, count) in theirs.types() {
                 *types.entry(kind).or_default() += count;
@@ -128,11 +126,11 @@ async fn ask(
         }
     }
     told.types = types.len();
+    findings.count_checks("Kafka's tool shows a record of our log as `dump-log` does", told.records);
     let expected = TYPES_OF_OURS.iter().chain(&TYPES_OF_BROKERS);
     let missing: Vec<_> = expected.filter(|name| !types.contains_key(**name)).collect();
-    if !missing.is_empty() {
-        findings.add_problem(format!("Kafka {}: the logs had no records of the types {missing:?}", kafka.release()));
-    }
+    let problem = format!("Kafka {}: the logs had no records of the types {missing:?}", kafka.release());
+    findings.check("the logs have every type of record", missing.is_empty(), problem);
     Ok(told)
 }
 

@@ -145,6 +145,15 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
     if rows.iter().all(|row| row.result.counts() == [0; 5]) {
         findings.add_not_run("no test has run: these classes have none with brokers in that mode".to_owned());
     }
+    for controllers in judged {
+        let results = rows.iter().filter(|row| row.controllers == *controllers).map(|row| &row.result);
+        let tests: usize = results.map(|result| result.passed + result.failed.len()).sum();
+        let promise = match controllers {
+            ControllerUnderTest::Ours => "one of Kafka's tests passes with our controller",
+            _ => "one of Kafka's tests has run with another controller, for comparison",
+        };
+        findings.count_checks(promise, tests);
+    }
     rows.sort_by_key(|row| (row.class, row.controllers));
     for line in table(&rows) {
         findings.add_line(line);

@@ -37,6 +37,8 @@ pub(super) struct ChangeTools {
 pub(super) struct ChangeResults {
     /// Number of changes that were made.
     pub(super) made: usize,
+    /// Number of changes that were then looked for at the brokers.
+    pub(super) looked_for: usize,
     /// Changes that were refused, or are not visible.
     pub(super) broken: Vec<String>,
 }
@@ -246,6 +248,7 @@ impl ChangeTools {
                 }
                 tokio::time::sleep(LOOK_PAUSE).await;
             }
+            changed.looked_for += 1;
             if let Some(missing) = wanted.iter().find(|wanted| !seen.contains(*wanted)) {
                 changed.broken.push(format!("{phase}: {what} is not visible: no {missing:?} in {seen:?}"));
             }

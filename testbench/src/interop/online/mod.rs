@@ -108,6 +108,13 @@ pub struct OnlineOptions {
     pub messages_per_second: u32,
 }
 
+impl OnlineOptions {
+    /// Whether clients change settings all the time.
+    fn churns_settings(&self) -> bool {
+        self.one_restart && !self.few_changes
+    }
+}
+
 impl Default for OnlineOptions {
     /// Our controllers, a complete migration, and every kind of failure on the way.
     fn default() -> Self {
@@ -181,6 +188,11 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
                     let what = format!("{label}: {what}");
                     if judged { findings.add_problem(what) } else { findings.add_line(what) }
                 }
+                if judged {
+                    for (promise, things) in report.count_checks() {
+                        findings.count_checks(promise, things);
+                    }
+                }
                 reports.push(report);
             }
             Err(failure) => findings.add_not_run(format!("{label}: {}", failure.lines().join("; "))),
@@ -228,8 +240,7 @@ async fn run_script(run: &ScenarioRun, options: OnlineOptions) -> Result<OnlineR
     let changes = ChangeTools::new(&cluster, &tools, USER, &plan.login(), options.one_restart)?;
     let workload = ClientWorkload::start(plan).await?;
     let committer = OffsetCommitter::start(&cluster.bootstrap(), &topics[0]);
-    let settings =
-        (options.one_restart && !options.few_changes).then(|| SettingsChurn::change(&cluster.bootstrap(), &topics));
+    let settings = options.churns_settings().then(|| SettingsChurn::change(&cluster.bootstrap(), &topics));
     let mut script = OnlineMigration {
         options,
         login,

@@ -7,11 +7,25 @@ use serde::Serialize;
 use terminal::columns;
 use workload::clients::{PhasePauses, WorkloadOutcome};
 
-use super::OnlineOptions;
+use super::changes::ChangeResults;
 use super::franz_go::FranzGoResult;
 use super::settings::ChurnResults;
 use super::storage_checks::StorageReport;
 use super::tools::PartitionHealth;
+use super::{MigrationPhase, OnlineOptions};
+
+/// Numbers of checks in a phase.
+#[derive(Debug, Clone, Default)]
+pub(super) struct PhaseChecks {
+    /// Partitions that had to be online, each as often as it was looked at.
+    partitions: usize,
+    /// Changes that were looked for at the brokers.
+    visible_changes: usize,
+    /// Requests to the controllers by users with and without rights.
+    pub(super) requests: usize,
+    /// Brokers whose directories were searched for replicas that were set aside.
+    pub(super) brokers: usize,
+}
 
 /// A phase, or a part of one.
 #[derive(Debug, Clone, Serialize)]
@@ -23,6 +37,9 @@ pub(super) struct PhaseReport {
     pub(super) changes: usize,
     pub(super) partitions: usize,
     pub(super) partitions_online: usize,
+    /// How many of the checks that have no figure of their own were made.
+    #[serde(skip)]
+    pub(super) checked: PhaseChecks,
     /// Number of znodes that were compared with the log.
     pub(super) compared: Option<u64>,
     /// The time from the kill of a leader until another led, and until it had resumed the work.
@@ -49,6 +66,7 @@ impl PhaseReport {
             changes: 0,
             partitions: 0,
             partitions_online: 0,
+            checked: PhaseChecks::default(),
             compared: None,
             elected_ms: None,
             resumed_ms: None,
@@ -69,7 +87,14 @@ impl PhaseReport {
         self.franz_go = result;
     }
 
+    pub(super) fn add_changes(&mut self, ChangeResults { made, looked_for, broken }: ChangeResults) {
+        self.changes = made;
+        self.checked.visible_changes += looked_for;
+        self.broken.extend(broken);
+    }
+
     pub(super) fn add_health(&mut self, online: &PartitionHealth) {
+        self.checked.partitions += online.partitions;
         self.partitions = online.partitions;
         self.partitions_online = online.with_leader;
         if online.partitions == 0 || online.with_leader != online.partitions {
@@ -207,6 +232,47 @@ impl OnlineReport {
         let mib = self.phases.iter().filter_map(|phase| phase.controller_mib).max();
         lines.extend(mib.map(|mib| format!("memory of the largest controller: {mib} MiB")));
         lines
+    }
+
+    /// Each promise that a run with these options must check, with the number of things for which it has.
+    pub(super) fn count_checks(&self) -> Vec<(&'static str, u64)> {
+        let options = &self.options;
+        let of_phases = |count: fn(&PhaseReport) -> usize| self.phases.iter().map(count).sum::<usize>() as u64;
+        let of_clients = |count: fn(&WorkloadOutcome) -> u64| self.clients.as_ref().map_or(0, count);
+        // The second migration after a rollback has fewer checks, so only the way until then counts.
+        let reaches = |phase| options.rollback_at.is_none_or(|last| last >= phase);
+
+        let mut counts = vec![
+            (
+                "an acknowledged message is stored once, in its place",
+                of_clients(|all| all.judgement.plain.acknowledged),
+            ),
+            ("a message that the group has read is stored", of_clients(|all| all.judgement.group.read)),
+            ("a message was copied exactly once in a transaction", of_clients(|all| all.judgement.output.stored)),
+            ("a committed offset stays", self.stored.commits),
+            ("the replicas of a partition are equal on disk", self.stored.equal_partitions as u64),
+            ("a partition is online, with its replicas in sync", of_phases(|phase| phase.checked.partitions)),
+            ("a change of metadata is accepted", of_phases(|phase| phase.changes)),
+            ("a znode agrees with the log", self.phases.iter().filter_map(|phase| phase.compared).sum()),
+        ];
+        if !options.few_changes {
+            counts.push(("a change of metadata is visible", of_phases(|phase| phase.checked.visible_changes)));
+        }
+        if reaches(MigrationPhase::DualWrite) {
+            counts.push(("a controller answers a user as its rights say", of_phases(|phase| phase.checked.requests)));
+        }
+        if reaches(MigrationPhase::Rolling) {
+            counts.push(("a broker has set no replica aside", of_phases(|phase| phase.checked.brokers)));
+        }
+        if options.churns_settings() {
+            let acknowledged = self.settings.as_ref().map_or(0, |settings| settings.acknowledged);
+            counts.push(("an acknowledged change of a setting takes effect in its order", acknowledged as u64));
+        }
+        if options.franz_go {
+            let passed = of_phases(|phase| phase.franz_go.as_ref().map_or(0, |tests| tests.passed));
+            counts.push(("a test of franz-go passes", passed));
+        }
+        counts
     }
 
     pub(super) fn broken(&self) -> Vec<String> {

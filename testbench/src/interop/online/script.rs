@@ -9,7 +9,6 @@ use controller::peak_resident_bytes_of;
 use diagnostics::Failure;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
-use super::changes::ChangeResults;
 use super::report::PhaseReport;
 use super::{BROKERS, ControllerKind, MigrationPhase, OnlineMigration};
 
@@ -60,8 +59,12 @@ impl OnlineMigration<'_> {
             MigrationPhase::DualWrite => self.wait_for_dual_write().await?,
             MigrationPhase::Rolling | MigrationPhase::KraftBrokers => {
                 let strays: Result<Vec<_>, _> = self.cluster.brokers.iter().map(TestBroker::list_strays).collect();
-                let lost = strays?.concat().into_iter().map(|path| format!("a broker has set a replica aside: {path}"));
-                self.report(|phase| phase.broken.extend(lost));
+                let strays = strays?;
+                let lost = strays.concat().into_iter().map(|path| format!("a broker has set a replica aside: {path}"));
+                self.report(|phase| {
+                    phase.checked.brokers += strays.len();
+                    phase.broken.extend(lost);
+                });
             }
             MigrationPhase::WithoutZooKeeper => self.cluster.zookeeper.server.kill(),
             MigrationPhase::Upgraded => self.upgrade().await?,
@@ -180,19 +183,21 @@ impl OnlineMigration<'_> {
                     self.changes.make(phase, self.last).await
                 }
             };
-            let (ChangeResults { made, broken }, tests) = tokio::try_join!(changes, tests)?;
+            let (changes, tests) = tokio::try_join!(changes, tests)?;
             let two_kinds = self.options.one_restart && phase == MigrationPhase::Rolling;
             self.report(|phase| {
-                phase.changes = made;
-                phase.broken.extend(broken);
+                phase.add_changes(changes);
                 phase.add_franz_go(tests, two_kinds);
             });
             self.last = Some(phase);
         }
         self.check_online().await?;
         if phase.is_governed() {
-            let let_in = self.probe_strangers(phase).await?;
-            self.report(|phase| phase.broken.extend(let_in));
+            let (requests, let_in) = self.probe_strangers(phase).await?;
+            self.report(|phase| {
+                phase.checked.requests += requests;
+                phase.broken.extend(let_in);
+            });
         }
         if phase == MigrationPhase::HandedOver {
             // For comparison with the hand-over.
@@ -303,11 +308,8 @@ impl OnlineMigration<'_> {
         self.note_entered();
         self.check_online().await?;
         self.begin_part("after the rollback".to_owned());
-        let ChangeResults { made, broken } = self.changes.make(MigrationPhase::WithoutZooKeeper, self.last).await?;
-        self.report(|phase| {
-            phase.changes = made;
-            phase.broken.extend(broken);
-        });
+        let changes = self.changes.make(MigrationPhase::WithoutZooKeeper, self.last).await?;
+        self.report(|phase| phase.add_changes(changes));
         self.check_online().await?;
         self.workload.check_running()?;
         self.migrate_again().await
@@ -320,11 +322,8 @@ impl OnlineMigration<'_> {
         self.enter(MigrationPhase::MigrationMode).await?;
         self.enter(MigrationPhase::DualWrite).await?;
         let last = Some(MigrationPhase::WithoutZooKeeper);
-        let ChangeResults { made, broken } = self.changes.make(MigrationPhase::Finalized, last).await?;
-        self.report(|phase| {
-            phase.changes = made;
-            phase.broken.extend(broken);
-        });
+        let changes = self.changes.make(MigrationPhase::Finalized, last).await?;
+        self.report(|phase| phase.add_changes(changes));
         self.check_online().await?;
         self.verify(MigrationPhase::DualWrite).await?;
         // For old releases it goes on to the end, so that one run shows both ways.

@@ -14,16 +14,18 @@ const NO_BROKER: i32 = 999_999;
 
 impl OnlineMigration<'_> {
     /// Requests what only brokers and operators may, as each kind of stranger, and for comparison as a super user: at the
-    /// controllers' own listener, and where ours pass for brokers. Returns the answers that are wrong.
+    /// controllers' own listener, and where ours pass for brokers. Returns how many answers were
+    /// judged, and those that are wrong.
     ///
     /// # Errors
     /// There are no certificates for the requests.
-    pub(super) async fn probe_strangers(&self, phase: MigrationPhase) -> Result<Vec<String>, Failure> {
+    pub(super) async fn probe_strangers(&self, phase: MigrationPhase) -> Result<(usize, Vec<String>), Failure> {
         let leader = self.wait_for_leader(None).await?;
         let controllers = &self.cluster.controllers;
         let unusable = || Failure::failed(format!("an address of controller {leader} has no port"));
         let own = split_address(&controllers.voters.0[&leader]).ok_or_else(unusable)?;
         let has_relay = self.options.one_restart && phase < MigrationPhase::HandedOver;
+        let mut judged = 0;
         let mut wrong = Vec::new();
         for caller in [
             CallerIdentity::SuperUser,
@@ -37,6 +39,7 @@ impl OnlineMigration<'_> {
                     CallerIdentity::WithoutRights => Some(KafkaError::ClusterAuthorizationFailed.code()),
                     CallerIdentity::Impostor | CallerIdentity::NotLoggedIn => None,
                 };
+                judged += 1;
                 if answer.as_ref().ok() != expected.as_ref() {
                     let expected = expected.map_or("no answer".to_owned(), |code| format!("error {code}"));
                     wrong.push(format!(
@@ -58,6 +61,6 @@ impl OnlineMigration<'_> {
                 );
             }
         }
-        Ok(wrong)
+        Ok((judged, wrong))
     }
 }

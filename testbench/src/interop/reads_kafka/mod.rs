@@ -110,6 +110,7 @@ pub(super) async fn run(lab: &InteropLab, keep: Option<&Path>) -> Result<PartFin
             }
         }
         report_missing(release, &read, &mut findings);
+        findings.count_checks("`dump-log` shows a record of Kafka's log as Kafka's tool does", read.records);
         findings.add_line(format!(
             "Kafka {release}: {} clusters, {} segments and {} snapshots, {} batches, {} records of {} types, {} unknown, \
              {} differences, {} images compared",
@@ -251,25 +252,27 @@ fn compare_images(
     copy_without_later_snapshots(data_dir, &whole)?;
     let from_start = LogOnDisk::read(&whole, None)?;
     read.images_compared += 1;
-    if from_newest.end != from_start.end {
-        findings.add_problem(format!("{name}: the log ends at {:?} or at {:?}", from_newest.end, from_start.end));
-    }
-    if !from_newest.image.same_metadata(&from_start.image) {
-        let parts = unlike_parts(&from_newest.image, &from_start.image).join(", ");
-        findings.add_problem(format!("{name}: the newest snapshot and the whole log give different images: {parts}"));
-    }
+    let problem = format!("{name}: the log ends at {:?} or at {:?}", from_newest.end, from_start.end);
+    findings.check(
+        "the log has the same end with and without its snapshots",
+        from_newest.end == from_start.end,
+        problem,
+    );
+    let parts = unlike_parts(&from_newest.image, &from_start.image).join(", ");
+    findings.check(
+        "the log gives the same image with and without its snapshots",
+        from_newest.image.same_metadata(&from_start.image),
+        format!("{name}: the newest snapshot and the whole log give different images: {parts}"),
+    );
     let mut topics: Vec<String> = from_newest.image.topics().iter().map(|(_, name)| name.to_string()).collect();
     topics.sort();
     // The topic that was being created at the kill did not exist when the tools were run.
     topics.retain(|topic| topic != "large" || listed.topics.contains(topic));
-    if topics != listed.topics {
-        findings.add_problem(format!("{name}: Kafka lists the topics {:?}, our image has {topics:?}", listed.topics));
-    }
+    let problem = format!("{name}: Kafka lists the topics {:?}, our image has {topics:?}", listed.topics);
+    findings.check("our image has the topics that Kafka lists", topics == listed.topics, problem);
     let acls = from_newest.image.acls().len();
-    if acls != listed.acls {
-        findings
-            .add_problem(format!("{name}: Kafka lists {} access control entries, our image has {acls}", listed.acls));
-    }
+    let problem = format!("{name}: Kafka lists {} access control entries, our image has {acls}", listed.acls);
+    findings.check("our image has as many access control entries as Kafka lists", acls == listed.acls, problem);
     Ok(())
 }
 
@@ -315,9 +318,8 @@ fn check_quorum_state(name: &str, data_dir: &Path, quorum: VoterStorage, finding
         VoterStorage::Dynamic => (1, Vec::new()),
     };
     let as_expected = found.version == version && found.voters == voters && found.leader == Some(me);
-    if !as_expected || found.leader_epoch.0 < 1 {
-        findings.add_problem(format!("{name}: quorum-state has unexpected content: {found:?}"));
-    }
+    let problem = format!("{name}: quorum-state has unexpected content: {found:?}");
+    findings.check("quorum-state names the leader and the voters", as_expected && found.leader_epoch.0 >= 1, problem);
 }
 
 /// Record types that were not in the files have not been tested.

@@ -205,6 +205,8 @@ impl MigrationCost {
         ] {
             findings.add_line(format!("{label:<48}{ratio:7.2}"));
             findings.add_field(field, ratio);
+            let is_measured = ratio.is_finite() && ratio > 0.0;
+            findings.check("both sides of a ratio were timed", is_measured, format!("{label} is {ratio}"));
         }
         findings.add_line("what ran on the machines for a second or more:".to_owned());
         for (purpose, seconds) in self.scripts.iter().filter(|(_, seconds)| **seconds >= 1.0) {
@@ -225,8 +227,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<PartFindings, Failure> {
         (never, _) = join(cluster.produce(), probe.run(&cluster)) => match never {},
     };
     site.check_messages(0).await;
-    for check in run.checks().into_iter().filter(|check| !check.holds) {
-        findings.add_problem(check.seen);
+    for check in run.checks() {
+        findings.check(&check.promise, check.holds, check.seen);
     }
     Ok(findings)
 }

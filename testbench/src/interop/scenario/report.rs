@@ -56,8 +56,8 @@ pub(super) fn findings(reports: &[ScenarioReport]) -> PartFindings {
         findings.add_line(line);
     }
     for ScenarioReport { scenario, checks, stopped_by, logs, .. } in reports {
-        for ScenarioCheck { promise, seen, .. } in checks.iter().filter(|check| !check.holds) {
-            findings.add_problem(format!("{scenario}: not true: {promise} ({seen})"));
+        for ScenarioCheck { promise, holds, seen } in checks {
+            findings.check(promise, *holds, format!("{scenario}: not true: {promise} ({seen})"));
         }
         if let Some(reason) = stopped_by {
             findings.add_not_run(format!("{scenario} did not run to its end: {reason}"));
