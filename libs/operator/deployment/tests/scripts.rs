@@ -2,6 +2,8 @@
 
 #![cfg(test)]
 
+mod script_names;
+
 use deployment::machine::{RemoteMachine, ShellScript, encode};
 use metadata_core::shell_command;
 

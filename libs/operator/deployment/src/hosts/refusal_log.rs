@@ -10,8 +10,8 @@ use crate::machine::ScriptOutput;
 
 /// The summaries that a script has reported.
 pub(crate) fn list_summaries(output: &ScriptOutput) -> Vec<String> {
-    let names = (0..).map(|number| format!("log-{number}"));
-    names.take_while(|name| output.has(name)).map(|name| output.text(&name)).collect()
+    let numbers = (0..).take_while(|number| output.has(&format!("log-{number}")));
+    numbers.map(|number| output.text(&format!("log-{number}"))).collect()
 }
 
 /// Merges the summaries of one broker's logs. The same line may be in several logs, for example in a file and in the
