@@ -74,6 +74,8 @@ const KILLED_MACHINES: &str = "leaders killed with a broker";
 const REWRITTEN_ID: &str = "rewritten topic ids";
 pub(super) const SECOND_MIGRATION: &str = "second migrations";
 const RESTORE: &str = "restores of ZooKeeper";
+/// The driver gives this reason only in words. If they change, a fixed run fails because it never happens.
+const DISPUTED_PARTITIONS: &str = "disputed partitions";
 const UNANSWERED_ROLLBACK: &str = "unanswered rollbacks";
 
 /// The events that a long run must have covered.
@@ -84,6 +86,7 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
         RESTORE,
         SECOND_MIGRATION,
         UNANSWERED_ROLLBACK,
+        DISPUTED_PARTITIONS,
         "claims",
         "finalized",
         "given back",
@@ -379,7 +382,7 @@ fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers)
     } else if let Some(reason) = reasons_of(&status).iter().find(|reason| reason.contains("may have had two leaders"))
         && !controllers.accepts_loss
     {
-        cluster.net.state().trace.count("disputed partitions", reason);
+        cluster.net.state().trace.count(DISPUTED_PARTITIONS, reason);
         controllers.accepts_loss = true;
         controllers.kill_all(Duration::from_secs(1));
         cluster.judge.excuse_where(|(topic, number), _| reason.contains(&format!("{topic}-{number} ")));
