@@ -28,6 +28,6 @@ mod waits;
 pub mod wording;
 
 pub use self::context::{MigrationRoute, PARALLEL_MACHINES_MAX, Rollout, RolloutOptions, RolloutPorts};
-pub use self::outcome::{MigrationOutcome, RollbackOutcome};
+pub use self::outcome::{MigrationOutcome, RollbackCompletion};
 pub use self::stages::{StageName, give_role_back_as_accepted};
 pub use self::survey::{ClusterSurvey, ControllerSurvey};

@@ -26,7 +26,7 @@ pub enum MigrationOutcome {
 
 /// Where `rollback` has left the cluster, which runs on ZooKeeper in either case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RollbackOutcome {
+pub enum RollbackCompletion {
     /// Every broker is back, and nothing of ours is left.
     Complete,
     /// Some brokers need attention, and a warning was printed for each.
@@ -80,7 +80,7 @@ impl fmt::Display for MigrationOutcome {
     }
 }
 
-impl fmt::Display for RollbackOutcome {
+impl fmt::Display for RollbackCompletion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Complete => "the cluster runs on ZooKeeper, and zk2kraft is removed from its machines",

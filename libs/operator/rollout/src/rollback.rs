@@ -14,7 +14,7 @@ use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
 use crate::wording::{GO_BACK_BY_HAND, advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
-use crate::{ClusterSurvey, ControllerSurvey, RollbackOutcome, Rollout};
+use crate::{ClusterSurvey, ControllerSurvey, RollbackCompletion, Rollout};
 
 /// Whether the controllers must be started to learn what their logs contain. ZooKeeper alone can't show how far the
 /// migration is, because it may have been restored from a backup.
@@ -59,7 +59,7 @@ impl Rollout<'_> {
     /// # Errors
     /// The migration is finalized, no controller leads, an edit can't be carried back, a broker does not come back, the
     /// controllers refuse to give the role back, or something is left to do on a machine that can't be reached.
-    pub async fn roll_back(&self) -> Result<RollbackOutcome, Failure> {
+    pub async fn roll_back(&self) -> Result<RollbackCompletion, Failure> {
         match self.walk_backwards().await {
             Ok(survey) => self.conclude_rollback(&survey),
             Err(failure) => Err(self.add_outage(failure).await),
@@ -229,7 +229,7 @@ impl Rollout<'_> {
     }
 
     /// Checks that the rollback has left nothing behind, and prints the warnings.
-    fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<RollbackOutcome, Failure> {
+    fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<RollbackCompletion, Failure> {
         let retryable_failure = |what: String| Failure::failed(what).next("run the same command again");
         if survey.has_migration()? {
             return Err(retryable_failure("ZooKeeper shows a migration again".to_owned()));
@@ -289,6 +289,6 @@ impl Rollout<'_> {
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
             &unfinished,
         )?;
-        Ok(if warnings.is_empty() { RollbackOutcome::Complete } else { RollbackOutcome::WithWarnings })
+        Ok(if warnings.is_empty() { RollbackCompletion::Complete } else { RollbackCompletion::WithWarnings })
     }
 }

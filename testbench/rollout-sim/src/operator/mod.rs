@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use diagnostics::{Acceptance, Code, ExitStatus, Failure};
 use metadata_core::id::NodeId;
-use rollout::{MigrationOutcome, RollbackOutcome, Rollout, RolloutOptions, RolloutPorts, StageName};
+use rollout::{MigrationOutcome, RollbackCompletion, Rollout, RolloutOptions, RolloutPorts, StageName};
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::advice::FollowedAdvice;
@@ -202,7 +202,7 @@ impl SimOperator<'_> {
             TypedCommand::Rollback | TypedCommand::RollbackDespiteBrokers => {
                 let outcome = rollout.roll_back().await?;
                 self.check_claim(SuccessClaim::HasController, began);
-                if outcome == RollbackOutcome::Complete {
+                if outcome == RollbackCompletion::Complete {
                     self.check_claim(SuccessClaim::IsRolledBack, began);
                 }
                 return Ok(true);
