@@ -20,11 +20,9 @@ use super::java::JAVA_QUICK_START;
 
 const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
-/// How long a server may take until it serves requests.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The same for a member of an ensemble, which may need more than one election.
-const ENSEMBLE_START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a server may take until it serves requests. It needs a second or two, but gets a small share of the CPU beside
+/// tests that run many shell scripts, and a member of an ensemble may need more than one election.
+const START_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The pause between two checks of a server that is starting.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -172,7 +170,7 @@ impl ZkServer {
     /// Starts a standalone server and waits until it serves.
     ///
     /// # Errors
-    /// There is no ZooKeeper to start, or it didn't serve requests within 30 s (60 s in an ensemble); the message
+    /// There is no ZooKeeper to start, or it didn't serve requests within three minutes; the message
     /// contains the end of its log.
     pub async fn start(options: ServerOptions) -> Result<Self, ServerError> {
         find_program(options.release).await?;
@@ -262,8 +260,7 @@ impl ZkServer {
 
     /// Waits until the server reports that it serves requests; "imok" would come before there is a quorum.
     async fn wait_until_serving(&self) -> Result<(), ServerError> {
-        let limit = if self.members.is_empty() { START_TIMEOUT } else { ENSEMBLE_START_TIMEOUT };
-        let deadline = Instant::now() + limit;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             if self.read_mode().await.is_some() {
                 return Ok(());
@@ -272,7 +269,7 @@ impl ZkServer {
                 return Err(ServerError(format!("ZooKeeper ended at once ({status}):\n{}", self.log_tail())));
             }
             if Instant::now() >= deadline {
-                let seconds = limit.as_secs();
+                let seconds = START_TIMEOUT.as_secs();
                 return Err(ServerError(format!("ZooKeeper didn't serve within {seconds} s:\n{}", self.log_tail())));
             }
             sleep(POLL_INTERVAL).await;
