@@ -21,8 +21,16 @@ const ONLINE: &[(&str, &str)] = &[
     ("oauth", "--few-changes --login oauth"),
 ];
 
-/// The cases of `interop rollout` share their clusters, so this many run together.
-const CASES_IN_ONE_RUN: usize = 7;
+/// Neighbours in the catalog of `interop rollout` share their clusters, so they run in groups. Each has a name and its
+/// first case, and ends where the next begins. So a new case changes only the group that it joins.
+const ROLLOUT_GROUPS: [(&str, &str); 6] = [
+    ("first-contact", "required-zookeeper"),
+    ("lost-machines", "stopped-controller"),
+    ("changed-files", "broken-old-launch"),
+    ("endings", "both-directions"),
+    ("agent-and-logins", "lost-agent"),
+    ("to-the-end", "changed-listener"),
+];
 
 fn main() -> Result<ExitCode, Failed> {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_testbench"));
@@ -44,14 +52,26 @@ fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
     for (name, flags) in ONLINE {
         list.add_shipped(&format!("interop::online::{name}"), &format!("interop online {flags}"), check_part);
     }
-    for together in list.list_scenarios("interop rollout")?.chunks(CASES_IN_ONE_RUN) {
-        let cases: Vec<_> = together.iter().map(|scenario| scenario.trim_start_matches("rollout ")).collect();
-        let name = format!("interop::rollout::from-{}", cases[0]);
-        list.add_shipped(&name, &format!("interop rollout {}", cases.join(" ")), check_part);
-    }
+    add_rollout_groups(list)?;
     list.add("interop::kafka-tests::kraft-mode", "interop kafka-tests --quick", check_part);
     list.add("interop::kafka-tests::zookeeper-mode", ON_ZOOKEEPER, check_part);
     list.add_shipped("twin::short-histories", &format!("{SHORT_HISTORIES} --jobs 1"), check_twin);
+    Ok(())
+}
+
+fn add_rollout_groups(list: &mut TrialList) -> Result<(), Failed> {
+    let listed = list.list_scenarios("interop rollout")?;
+    let mut cases: Vec<&str> = listed.iter().map(|scenario| scenario.trim_start_matches("rollout ")).collect();
+    for (name, first_case) in ROLLOUT_GROUPS.into_iter().rev() {
+        let Some(start) = cases.iter().position(|case| *case == first_case) else {
+            return Err(format!("the group {name} begins with {first_case}, which is not in its place").into());
+        };
+        let group = cases.split_off(start).join(" ");
+        list.add_shipped(&format!("interop::rollout::{name}"), &format!("interop rollout {group}"), check_part);
+    }
+    if !cases.is_empty() {
+        return Err(format!("these cases come before the first group: {}", cases.join(", ")).into());
+    }
     Ok(())
 }
 

@@ -4,6 +4,7 @@
 //! - `codegen` generates the record types of `metadata-core` from their table;
 //! - `suite` runs every test and reports the result of each;
 //! - `ci` runs every check;
+//! - `proof` chooses the scenarios for a change, which `git` finds;
 //! - `fuzz` runs the fuzzers;
 //! - `dist` builds the release files;
 //! - `verb` has a small module for each verb.
@@ -11,14 +12,16 @@
 mod cargo;
 mod ci;
 mod codegen;
-// The only code that is shared with our crates: a link to a file without any dependencies. `cargo package` follows links.
+// The only code that is shared with the product: a link to a file without any dependencies. `cargo package` follows links.
 #[expect(unreachable_pub, reason = "it is public where it comes from")]
 mod columns;
 mod dist;
 mod fuzz;
+mod git;
 mod outcome;
 #[cfg(test)]
 mod plain_code;
+mod proof;
 mod suite;
 mod verb;
 
@@ -51,7 +54,7 @@ enum XtaskVerb {
     Test(test::TestArgs),
     /// Run every check, without changing any file
     Ci(every_check::CiArgs),
-    /// Run every scenario, with fixed seeds and the program that we ship; this takes hours
+    /// Run the scenarios for a change, or all of them with the program that we ship, which takes hours
     Prove(prove::ProveArgs),
     /// Look for new faults for a given time: with new seeds, fuzzers, and all of Kafka's tests
     Explore(explore::ExploreArgs),

@@ -4,7 +4,10 @@
 //! person would, in a process of its own, and has one of the [`judges`] read its JSON object. All of these tests take
 //! long, so they are marked as ignored: CI runs those whose names begin with `quick::`, `cargo xtask explore` those that
 //! begin with `explore::`, and `cargo xtask prove` the others.
+//!
+//! [`ResultsPage`] keeps what `prove` has found, and [`ChangeRules`] says which scenarios a change calls for.
 
+mod change_rules;
 pub mod judges;
 mod results_page;
 mod unmended;
@@ -19,28 +22,36 @@ use libtest_mimic::{Arguments, Trial};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 
+pub use self::change_rules::ChangeRules;
 use self::judges::OutputJudge;
-use self::results_page::{ResultRow, ResultsPage};
+pub use self::results_page::{ResultRow, ResultRows, ResultsPage, RunTime};
 use self::verb_run::run_verb;
+
+/// Where `prove --record` writes the results, and the commit that it names there.
+#[derive(Clone)]
+struct ResultsRecord {
+    page: ResultsPage,
+    commit: String,
+}
 
 /// The tests of one program.
 pub struct TrialList {
     program: &'static Path,
     arguments: Arguments,
     trials: Vec<Trial>,
-    /// The names of the tests of `prove`, including those that have already passed.
+    /// The names of the tests of `prove`.
     proof: Vec<String>,
     /// Only with `prove --record`.
-    page: Option<ResultsPage>,
+    record: Option<ResultsRecord>,
 }
 
 impl TrialList {
     /// An empty list for the program at this path in cargo's target folder.
     pub fn new(program: &'static str) -> Self {
-        let file = repository_root().join("docs/evidence/results.md");
-        let page = std::env::var("PROVE_COMMIT").ok().map(|commit| ResultsPage { file, commit });
+        let page = ResultsPage::of(repository_root());
+        let record = std::env::var("PROVE_COMMIT").ok().map(|commit| ResultsRecord { page, commit });
         let arguments = Arguments::from_args();
-        Self { program: Path::new(program), arguments, trials: Vec::new(), proof: Vec::new(), page }
+        Self { program: Path::new(program), arguments, trials: Vec::new(), proof: Vec::new(), record }
     }
 
     /// Adds a test in which `line`, the words after `cargo xtask`, must succeed and satisfy `judge`.
@@ -90,13 +101,16 @@ impl TrialList {
     /// of them can share a machine.
     pub fn run(mut self) -> ExitCode {
         self.arguments.test_threads = Some(1);
-        if let Some(page) = &self.page
+        if let Some(record) = &self.record
             && self.arguments.list
-            && let Err(error) = page.list_exactly(&self.proof)
+            && let Err(error) = record.page.list_exactly(&self.proof)
         {
-            eprintln!("docs/evidence/results.md can't be written: {error}");
+            eprintln!("{} can't be written: {error}", ResultsPage::PATH);
             return ExitCode::FAILURE;
         }
+        // Only this program knows its scenarios. This test is quick, so it runs with the ordinary ones.
+        let test = Trial::test("every_scenario_that_a_rule_names_exists", move || check_rules(&self.proof));
+        self.trials.push(test);
         libtest_mimic::run(&self.arguments, self.trials).exit_code()
     }
 
@@ -110,24 +124,22 @@ impl TrialList {
         if !name.starts_with("quick::") && !name.starts_with("explore::") {
             self.proof.push(name.to_owned());
         }
-        if self.page.as_ref().is_some_and(|page| page.has_passed(name)) {
-            return;
-        }
         let own_name = name.to_owned();
         let shows_output = self.arguments.show_output;
-        let page = self.page.clone();
+        let record = self.record.clone();
         let trial = Trial::test(name, move || {
-            if let Some(page) = &page {
-                page.record_start(&own_name)?;
+            if let Some(record) = &record {
+                record.page.record_start(&own_name, &record.commit)?;
             }
-            let (result, row) = measure(|| test(&own_name))?;
+            let (result, time) = measure(|| test(&own_name))?;
+            let shown = result.as_deref().ok();
             if shows_output {
-                eprintln!("{own_name} ({} s): {}", row.seconds, row.remark);
+                eprintln!("{own_name} ({} s): {}", time.seconds, shown.unwrap_or("FAILED"));
             }
-            if let Some(page) = &page {
-                page.record(&own_name, &row)?;
+            if let Some(record) = &record {
+                record.page.record_end(&own_name, shown, time)?;
             }
-            result
+            result.map(drop)
         });
         self.trials.push(trial.with_ignored_flag(true));
     }
@@ -137,17 +149,33 @@ fn split(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }
 
-/// Runs a test, and returns its result with its row of the page.
-fn measure(test: impl FnOnce() -> Result<String, Failed>) -> Result<(Result<(), Failed>, ResultRow), Failed> {
+/// The first part of a scenario's name. All scenarios of a verb are in one program.
+fn verb_of(name: &str) -> &str {
+    name.split_once("::").map_or(name, |(verb, _)| verb)
+}
+
+/// Whether the program that has these scenarios should have one of this name too, but does not.
+fn is_missing_from(scenarios: &[String], name: &str) -> bool {
+    let is_of_this_program = scenarios.iter().any(|scenario| verb_of(scenario) == verb_of(name));
+    is_of_this_program && scenarios.iter().all(|scenario| scenario != name)
+}
+
+fn check_rules(scenarios: &[String]) -> Result<(), Failed> {
+    let rules = ChangeRules::read(repository_root())?;
+    let missing: Vec<_> = rules.names().filter(|name| is_missing_from(scenarios, name)).collect();
+    if !missing.is_empty() {
+        return Err(format!("{} names scenarios that don't exist: {missing:?}", ChangeRules::PATH).into());
+    }
+    Ok(())
+}
+
+/// Runs a test, and returns its result with the time that it took.
+fn measure<T>(test: impl FnOnce() -> T) -> Result<(T, RunTime), Failed> {
     let started = Instant::now();
     let cpu_time_before = read_cpu_time()?;
     let result = test();
-    let remark = match &result {
-        Ok(shown) => format!("ok, {shown}"),
-        Err(_) => "FAILED".to_owned(),
-    };
     let cpu_seconds = read_cpu_time()?.saturating_sub(cpu_time_before).as_secs();
-    Ok((result.map(drop), ResultRow { remark, seconds: started.elapsed().as_secs(), cpu_seconds }))
+    Ok((result, RunTime { seconds: started.elapsed().as_secs(), cpu_seconds }))
 }
 
 /// The CPU time of all processes that this one has waited for, and of those that they have waited for.
@@ -173,13 +201,13 @@ mod on_files {
     use super::*;
 
     /// Returns how many tests passed and failed, and the calls of the program.
-    fn run(page: Option<ResultsPage>, fill: impl FnOnce(&mut TrialList)) -> ([u64; 2], String) {
+    fn run(record: Option<ResultsRecord>, fill: impl FnOnce(&mut TrialList)) -> ([u64; 2], String) {
         let target = tempfile::tempdir().unwrap();
         let program = target.path().join("debug/bench");
         fs::create_dir(target.path().join("debug")).unwrap();
         std::os::unix::fs::symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/src/fake_bench.sh"), &program).unwrap();
         let arguments = Arguments::from_iter("it --ignored --test-threads 1 --logfile /dev/null".split(' '));
-        let mut list = TrialList { program: program.leak(), arguments, trials: Vec::new(), proof: Vec::new(), page };
+        let mut list = TrialList { program: program.leak(), arguments, trials: Vec::new(), proof: Vec::new(), record };
         fill(&mut list);
         let end = libtest_mimic::run(&list.arguments, list.trials);
         let calls = fs::read_to_string(target.path().join("debug/bench.calls")).unwrap();
@@ -187,17 +215,26 @@ mod on_files {
     }
 
     #[test]
-    fn a_recorded_run_repeats_only_what_has_not_passed_at_its_commit() {
-        let folder = tempfile::tempdir().unwrap();
-        let both = "succeed --json\nfail --json\n";
-        for (commit, expected) in [("a", both), ("a", "fail --json\n"), ("b", both)] {
-            let page = ResultsPage { file: folder.path().join("results.md"), commit: commit.to_owned() };
-            let (_, calls) = run(Some(page), |list| {
-                list.add("lab::good", "succeed", |_| Some(String::new()));
-                list.add("lab::bad", "fail", |_| Some(String::new()));
-            });
-            assert_eq!(calls, expected, "at {commit}");
+    fn a_pass_at_the_second_try_is_recorded_as_such() {
+        let checkout = tempfile::tempdir().unwrap();
+        fs::create_dir_all(checkout.path().join("docs/evidence")).unwrap();
+        let page = ResultsPage::of(checkout.path());
+        for (commit, line) in [("first", "fail"), ("second", "succeed")] {
+            let record = ResultsRecord { page: page.clone(), commit: commit.to_owned() };
+            let (_, calls) = run(Some(record), |list| list.add("lab::one", line, |_| Some("it holds".to_owned())));
+            assert_eq!(calls, format!("{line} --json\n"));
         }
+        let row = &page.read().unwrap()["lab::one"];
+        assert_eq!(row.passed_at(), Some("second"));
+        assert_eq!(row.failed_tries, ["first"]);
+    }
+
+    #[test]
+    fn a_program_notices_a_rule_that_names_a_scenario_which_it_lacks() {
+        let scenarios = ["sim::machines", "sim::messages", "sim::metadata"].map(str::to_owned);
+        check_rules(&scenarios).unwrap();
+        let failure = check_rules(&scenarios[1..]).unwrap_err();
+        assert!(failure.message().unwrap().ends_with(r#"don't exist: ["sim::machines"]"#), "{failure:?}");
     }
 
     #[test]

@@ -34,7 +34,7 @@ const ARROWS: [(&str, &str); 36] = [
     ("diagnostics", ""),
     ("local-process", ""),
     ("metadata-core", ""),
-    ("xtask", ""),
+    ("xtask", "trials"),
     ("xtask-launcher", ""),
     ("fencing", "metadata-core"),
     ("kafka-common", "metadata-core"),

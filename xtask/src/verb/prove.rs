@@ -1,56 +1,109 @@
-//! `cargo xtask prove`: every scenario, with fixed seeds. Cargo-nextest runs them as `.config/nextest.toml` says.
+//! `cargo xtask prove`: scenarios with fixed seeds. Cargo-nextest runs them as `.config/nextest.toml` says.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 
-use crate::cargo::{cargo, command};
+use crate::cargo::cargo;
 use crate::dist::build_shipped_program;
-use crate::outcome::TaskOutcome;
+use crate::git::find_tested_commit;
+use crate::outcome::{TaskOutcome, note};
+use crate::proof::{
+    ScenarioNames, choose_for_changes, format_minutes, list_passed_at, list_still_proved, read_results,
+};
 use crate::repository_root;
 
 /// Nextest counts in whole threads, but most scenarios need a part of a core. `.config/nextest.toml` says how many slots each one takes.
 const SLOTS_PER_CORE: usize = 3;
+
+const BESIDES_THE_SUM: &str = "Add the debug build, which `cargo xtask ci` shares: up to ten minutes on two cores. It makes the \
+                               simulators slower, but two or three scenarios run at a time.";
 
 #[derive(clap::Args)]
 pub(crate) struct ProveArgs {
     /// Run only the scenarios with one of these texts in their name, for example sim:: or faults
     filters: Vec<String>,
 
+    /// Run only the simulators, and the scenarios that testbench/changes.toml has for the changed files: those since a
+    /// commit such as main, committed or not, or those of a range such as A..B or A^!. Implies --unoptimized
+    #[arg(long, value_name = "COMMITS")]
+    changed: Option<String>,
+
     /// Leave out those with this text in their name; may be repeated
     #[arg(long, value_name = "TEXT")]
     skip: Vec<String>,
 
     /// Run only this share of them, for example 2/4 on the second of four machines
-    #[arg(long, value_name = "M/N", conflicts_with = "record")]
+    #[arg(long, value_name = "M/N", conflicts_with_all = ["record", "changed"])]
     shard: Option<String>,
 
-    /// Print their names, and run nothing
+    /// Print their names, and run nothing. With --changed, also print their recorded minutes
     #[arg(long)]
     list: bool,
 
-    /// Write each result into docs/evidence/results.md, and leave out those that have passed with the same code. So a
-    /// whole run can be done in parts
-    #[arg(long, conflicts_with_all = ["list", "unoptimized"])]
+    /// Write each result into docs/evidence/results.md, and leave out those that have passed at this commit. So a whole
+    /// run can be done in parts
+    #[arg(long)]
     record: bool,
 
-    /// Test the build of `cargo xtask ci`, in place of the program that we ship. It is too slow for the large fleet and for
-    /// measurements
+    /// Go on with a recorded run that began at this commit, after fixes: also leave out what has passed since then, unless
+    /// a later change calls for it
+    #[arg(long, value_name = "COMMIT", requires = "record", conflicts_with_all = ["changed", "unoptimized"])]
+    resume: Option<String>,
+
+    /// Test the debug build of `cargo xtask ci`, in place of the program that we ship. It is too slow for the large fleet
+    /// and for measurements
     #[arg(long)]
     unoptimized: bool,
 }
 
+impl ProveArgs {
+    fn tests_shipped_program(&self) -> bool {
+        !self.unoptimized && self.changed.is_none()
+    }
+
+    /// Whether the filters let this scenario run, as they do in nextest.
+    fn admits(&self, name: &str) -> bool {
+        let is_in_name = |text: &String| name.contains(text);
+        let is_wanted = self.filters.is_empty() || self.filters.iter().any(is_in_name);
+        is_wanted && !self.skip.iter().any(is_in_name)
+    }
+
+    /// The commit as the rows of this run name it.
+    fn label(&self, commit: &str) -> String {
+        if self.tests_shipped_program() { commit.to_owned() } else { format!("{commit} (debug)") }
+    }
+}
+
 pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
+    let checkout = repository_root();
+    let commit = if args.record { Some(find_tested_commit(&checkout)?) } else { None };
+    let proved = match &commit {
+        Some(commit) => list_proved(&checkout, args, commit)?,
+        None => ScenarioNames::new(),
+    };
+
+    let mut filterset = format!("not ({})", format_filterset(&proved));
+    if let Some(revisions) = &args.changed {
+        let mut chosen = choose_for_changes(&checkout, revisions)?;
+        chosen.retain(|name| args.admits(name) && !proved.contains(name));
+        let table = format_minutes(&chosen, &read_results(&checkout)?);
+        if args.list {
+            return Ok(TaskOutcome::from_lines(table).add_line(BESIDES_THE_SUM).field("scenarios", &chosen));
+        }
+        note(table.join("\n"));
+        filterset = format_filterset(&chosen);
+    }
+
     let version = cargo().args(["nextest", "--version"]).output().context("cargo can't be run")?;
     ensure!(version.status.success(), "cargo-nextest is not installed: run `cargo install --locked cargo-nextest`");
-
-    let mut nextest = build_nextest_command(args);
-    if args.record {
-        nextest.env("PROVE_COMMIT", find_commit_of_code(&repository_root())?);
-    }
-    if !args.list && !args.unoptimized {
-        nextest.env("PROVE_PROGRAM", build_shipped_program()?);
+    let mut nextest = build_nextest_command(args, &filterset);
+    if !args.list {
+        nextest.envs(commit.map(|commit| ("PROVE_COMMIT", args.label(&commit))));
+        if args.tests_shipped_program() {
+            nextest.env("PROVE_PROGRAM", build_shipped_program()?);
+        }
     }
 
     let status = nextest.status().context("cargo-nextest can't be run")?;
@@ -58,21 +111,39 @@ pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
     Ok(TaskOutcome::default())
 }
 
-fn build_nextest_command(args: &ProveArgs) -> Command {
+/// The scenarios that a recorded run at this commit leaves out. A pass of the program that we ship stands for one of
+/// the debug build, but not the other way round.
+fn list_proved(checkout: &Path, args: &ProveArgs, commit: &str) -> anyhow::Result<ScenarioNames> {
+    let rows = read_results(checkout)?;
+    let mut proved = list_passed_at(&rows, commit);
+    proved.extend(list_passed_at(&rows, &args.label(commit)));
+    if let Some(first) = &args.resume {
+        proved.extend(list_still_proved(checkout, &rows, first)?);
+    }
+    Ok(proved)
+}
+
+/// Exactly these scenarios, in the language of nextest's `--filterset`.
+fn format_filterset(names: &ScenarioNames) -> String {
+    let tests: Vec<String> = names.iter().map(|name| format!("test(={name})")).collect();
+    if tests.is_empty() { "none()".to_owned() } else { tests.join(" | ") }
+}
+
+fn build_nextest_command(args: &ProveArgs, filterset: &str) -> Command {
     let mut nextest = cargo();
     nextest.args(["nextest", if args.list { "list" } else { "run" }]);
     nextest.args(["--workspace", "--all-features", "--locked", "--test", "scenarios"]);
-    nextest.args(["--profile", "prove", "--run-ignored", "only"]);
+    nextest.args(["--profile", "prove", "--run-ignored", "only", "--filterset", filterset]);
     if !args.list {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         nextest.arg(format!("--test-threads={}", cores * SLOTS_PER_CORE));
-    }
-    if !args.list && !args.unoptimized {
-        nextest.args(["--cargo-profile", "optimized"]);
-    }
-    if args.record {
-        // All of them may have passed already.
-        nextest.arg("--no-tests=warn");
+        if args.tests_shipped_program() {
+            nextest.args(["--cargo-profile", "optimized"]);
+        }
+        if args.record {
+            // All of them may have passed already.
+            nextest.arg("--no-tests=warn");
+        }
     }
     if let Some(shard) = &args.shard {
         nextest.arg(format!("--partition=count:{shard}"));
@@ -82,49 +153,4 @@ fn build_nextest_command(args: &ProveArgs) -> Command {
         nextest.args(["--skip", text]);
     }
     nextest
-}
-
-/// The files that scenarios run, as git pathspecs. Documents are left out, because otherwise committing the results
-/// would make them stale. The folders of integration tests are left out too, because no scenario runs them. Markdown
-/// files among the sources count, because the runbooks are compiled into the program.
-const TESTED_FILES: &str = ". :!docs :(exclude,glob)*.md :!*/README.md :!.ci :!.github :!xtask :!*/tests/*/*";
-
-/// The last commit that changed one of [`TESTED_FILES`].
-fn find_commit_of_code(checkout: &Path) -> anyhow::Result<String> {
-    let changed = run_git(checkout, &format!("status --short -- {TESTED_FILES}"))?;
-    ensure!(changed.is_empty(), "--record needs a commit to name: commit these changes first\n{changed}");
-    run_git(checkout, &format!("log -1 --format=%h --abbrev=8 -- {TESTED_FILES}"))
-}
-
-fn run_git(checkout: &Path, line: &str) -> anyhow::Result<String> {
-    let output = command("git").args(line.split(' ')).current_dir(checkout).output().context("git can't be run")?;
-    ensure!(output.status.success(), "git {line}: {}", String::from_utf8_lossy(&output.stderr).trim());
-    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
-}
-
-#[cfg(test)]
-mod on_files {
-    use super::*;
-
-    #[test]
-    fn pages_keep_the_commit_and_uncommitted_code_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let checkout = folder.path();
-        run_git(checkout, "init").unwrap();
-        let commit = |file: &str| {
-            std::fs::write(checkout.join(file), "").unwrap();
-            let before = find_commit_of_code(checkout);
-            run_git(checkout, "add .").unwrap();
-            run_git(checkout, "-c user.name=a -c user.email=a@b -c commit.gpgsign=false commit -m it").unwrap();
-            (before.map_err(|error| error.to_string()), find_commit_of_code(checkout).unwrap())
-        };
-        let (refused, first) = commit("a.rs");
-        assert!(refused.unwrap_err().contains("a.rs"));
-        assert_eq!(commit("results.md"), (Ok(first.clone()), first.clone()));
-        std::fs::create_dir_all(checkout.join("library/src")).unwrap();
-        assert_eq!(commit("library/README.md").1, first);
-        let (_, second) = commit("library/src/runbook.md");
-        assert_ne!(second, first, "a runbook is part of the program");
-        assert_ne!(commit("b.sh").1, second);
-    }
 }
