@@ -17,6 +17,12 @@ fn run_git(checkout: &Path, line: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
 }
 
+/// The state of the source tree, to compare with a later one.
+pub(crate) fn read_tree_state(checkout: &Path) -> anyhow::Result<String> {
+    let parts = ["rev-parse HEAD", "status --porcelain", "diff HEAD"].map(|line| run_git(checkout, line));
+    Ok(parts.into_iter().collect::<anyhow::Result<Vec<_>>>()?.join("\n"))
+}
+
 /// The last commit up to `revision` that changed one of [`TESTED_FILES`].
 fn find_tested_commit_at(checkout: &Path, revision: &str) -> anyhow::Result<String> {
     run_git(checkout, &format!("rev-list -1 --abbrev-commit --abbrev=8 {revision} -- {TESTED_FILES}"))

@@ -15,6 +15,10 @@ use std::process::{Command, ExitCode};
 /// The verbs of package `xtask`.
 const XTASK_VERBS: [&str; 8] = ["ci", "codegen", "dist", "explore", "fix", "fuzz", "prove", "test"];
 
+/// Builds `xtask` alone, but its dependencies with the features that they have in the tests, which would otherwise compile
+/// them again. Cargo counts the features of development dependencies only if a test is asked for.
+const XTASK_AS_IN_TESTS: [&str; 6] = ["--workspace", "--all-features", "--bin", "xtask", "--test", "tools"];
+
 /// The verbs that have a package of the same name.
 const SEPARATE_VERBS: [&str; 5] = ["chaos", "demo", "fetch", "fleet", "sim"];
 
@@ -130,7 +134,12 @@ fn build(package: &str, profile: BuildProfile) -> io::Result<Option<PathBuf>> {
 
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = prepare_command(Path::new(&cargo), &program);
-    cargo.args(["build", "--profile", profile.name(), "--package", package]);
+    cargo.args(["build", "--profile", profile.name()]);
+    if package == "xtask" {
+        cargo.args(XTASK_AS_IN_TESTS);
+    } else {
+        cargo.args(["--package", package]);
+    }
     if cargo.status()?.success() { Ok(Some(program)) } else { Ok(None) }
 }
 

@@ -31,11 +31,12 @@ struct StageRow {
 }
 
 /// Runs these stages, even if some fail, and prints the table. With `only_essential` it lists the others as not run.
+/// With `after_test` it does not repeat the tests of the last `cargo xtask test`.
 ///
 /// # Errors
-/// The tests can't be built, but a stage needs them.
-pub(crate) async fn run(stages: &[CiStage], only_essential: bool) -> anyhow::Result<TaskOutcome> {
-    let initial_state = InitialState::prepare(stages).await?;
+/// A stage needs the tests, but they can't be built, or the results of `cargo xtask test` don't fit.
+pub(crate) async fn run(stages: &[CiStage], only_essential: bool, after_test: bool) -> anyhow::Result<TaskOutcome> {
+    let initial_state = InitialState::prepare(stages, after_test).await?;
     let run_started = Instant::now();
 
     let run_one = async |stage: CiStage| {

@@ -3,15 +3,15 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use anyhow::anyhow;
 use clap::ValueEnum;
 
 use super::arrows::find_wrong_arrows;
 use super::command_output;
 use crate::cargo::{built_program, cargo, command, metadata};
-use crate::codegen;
+use crate::git::read_tree_state;
 use crate::outcome::note;
 use crate::suite::{SuiteOptions, SuiteReport, SuiteScope, TestSuite};
+use crate::{codegen, repository_root};
 
 /// The result of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,9 +35,11 @@ pub(super) enum StageLane {
     End,
 }
 
-/// A check. The stages of one lane run in this order.
+/// A check. The stages of one lane run in this order. The tests come first, so that the others use the time in which they wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CiStage {
+    /// The tests of `cargo xtask test`, and those of the test bench
+    Tests,
     /// `cargo fmt --check`
     Format,
     /// Generated code and generated parts of documents are up to date
@@ -48,14 +50,14 @@ pub(crate) enum CiStage {
     Deny,
     /// ShellCheck has no complaints about any shell script
     Shellcheck,
+    /// The linters of Python, Go and Java have no complaints about the files that are not in .ci/not-linted.txt
+    Linters,
     /// Clippy has no complaints
     Clippy,
     /// The libraries build without optional features
     Features,
     /// rustdoc has no complaints
     Docs,
-    /// The tests of `cargo xtask test`, and those of the test bench
-    Tests,
     /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
     Rollout,
     /// The source tree is unchanged
@@ -105,15 +107,19 @@ pub(super) struct InitialState {
 }
 
 impl InitialState {
-    /// Builds what these stages need.
-    pub(super) async fn prepare(stages: &[CiStage]) -> anyhow::Result<Self> {
+    /// Builds what these stages need. `after_test` takes over the results of the last `cargo xtask test`.
+    pub(super) async fn prepare(stages: &[CiStage], after_test: bool) -> anyhow::Result<Self> {
         let suite = if stages.iter().any(|stage| stage.needs_the_tests()) {
             let options = SuiteOptions { scope: SuiteScope::Workspace, filter: None, frozen_tree: true };
-            Some(TestSuite::build(options).await?)
+            let mut suite = TestSuite::build(options).await?;
+            if after_test {
+                suite.adopt_finished_run()?;
+            }
+            Some(suite)
         } else {
             None
         };
-        Ok(Self { tree: read_tree_state().await, suite })
+        Ok(Self { tree: read_tree_state(&repository_root()), suite })
     }
 
     /// Waits until the tests no longer need cargo. A check with low priority holds cargo's lock for as long as the machine is busy,
@@ -152,6 +158,7 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
         CiStage::Arrows => check_arrows(),
         CiStage::Deny => run_cargo_deny().await,
         CiStage::Shellcheck => check_scripts().await,
+        CiStage::Linters => run_linters().await,
         CiStage::Clippy => run_clippy().await,
         CiStage::Features => check_features().await,
         CiStage::Docs => build_docs().await,
@@ -160,7 +167,7 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
             "it needs root on Debian; elsewhere try `cargo xtask interop rollout --quick`".to_owned(),
         ),
         CiStage::Rollout => start.test(async |suite| suite.run_scenarios("rollout", "quick::", None).await).await,
-        CiStage::Tree => check_tree(&start.tree).await,
+        CiStage::Tree => check_tree(&start.tree),
     }
 }
 
@@ -242,6 +249,13 @@ async fn check_scripts() -> StageResult {
     }
 }
 
+async fn run_linters() -> StageResult {
+    if !repository_root().join(".git").exists() {
+        return StageResult::NotRun("it needs a git clone".to_owned());
+    }
+    command_output::run(command(repository_root().join(".ci/lint.sh")), ".ci/lint.sh").await
+}
+
 /// `.ci/run` compiles the tests with clippy's own compiler, so cargo only repeats the warnings that it found.
 async fn run_clippy() -> StageResult {
     let wrapper = std::env::var_os("RUSTC_WORKSPACE_WRAPPER");
@@ -304,24 +318,8 @@ fn format_chain(error: &anyhow::Error) -> Vec<String> {
     error.chain().map(ToString::to_string).collect()
 }
 
-/// The state of the source tree, to compare with a later one, or why it can't be read.
-pub(super) async fn read_tree_state() -> anyhow::Result<String> {
-    let mut state = String::new();
-
-    for arguments in [["status", "--porcelain"].as_slice(), &["diff"]] {
-        let mut git = command("git");
-        git.args(arguments);
-        match command_output::capture_output(git).await {
-            Ok(output) if output.success => state.push_str(&output.stdout),
-            Ok(output) => return Err(anyhow!("git {}: {}", arguments.join(" "), output.stderr.trim())),
-            Err(error) => return Err(anyhow!("git can't be run: {error}")),
-        }
-    }
-    Ok(state)
-}
-
-async fn check_tree(before: &anyhow::Result<String>) -> StageResult {
-    match (before, read_tree_state().await) {
+fn check_tree(before: &anyhow::Result<String>) -> StageResult {
+    match (before, read_tree_state(&repository_root())) {
         (Ok(before), Ok(now)) if *before == now => StageResult::Passed(String::new()),
         (Ok(before), Ok(now)) => {
             let known: Vec<&str> = before.lines().collect();
@@ -335,18 +333,20 @@ async fn check_tree(before: &anyhow::Result<String>) -> StageResult {
 
 #[cfg(test)]
 mod tests {
+    use anyhow::anyhow;
+
     use super::*;
 
-    #[tokio::test]
-    async fn a_changed_tree_is_told_by_what_changed() {
+    #[test]
+    fn a_changed_tree_is_told_by_what_changed() {
         let unlike = Ok("nothing like it\n".to_owned());
-        let result = check_tree(&unlike).await;
+        let result = check_tree(&unlike);
         // Outside a checkout there is nothing to compare.
         assert!(
             matches!(&result, StageResult::Failed(lines) if lines[0].contains("changed the tree"))
                 || matches!(result, StageResult::NotRun(_))
         );
-        assert_eq!(check_tree(&Err(anyhow!("no git"))).await, StageResult::NotRun("no git".to_owned()));
+        assert_eq!(check_tree(&Err(anyhow!("no git"))), StageResult::NotRun("no git".to_owned()));
     }
 
     #[test]

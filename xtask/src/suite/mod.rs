@@ -3,6 +3,7 @@
 //! - [`libtest`]: parses the output of a test program;
 //! - [`run`](mod@run): builds the test programs, and runs each with [`program`];
 //! - [`results`]: the report;
+//! - [`finished_run`]: the results that `cargo xtask test` leaves for `cargo xtask ci`;
 //! - [`promises`]: after a run of the whole workspace, each row of testbench/PROMISES.md counts as a test: the tests that it names must have
 //!   passed;
 //! - [`duties`]: the same for docs/evidence/duties.md.
@@ -12,6 +13,7 @@
 //! that need something the machine does not allow, and the long scenarios.
 
 mod duties;
+mod finished_run;
 mod libtest;
 mod program;
 mod promises;

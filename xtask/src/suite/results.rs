@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::outcome::TaskOutcome;
 
 /// The final result of a test.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum TestResult {
     /// The test ran and passed.
     Passed,
@@ -17,7 +17,7 @@ pub(crate) enum TestResult {
     Skipped(String),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TestEntry {
     /// The crate that it belongs to.
     pub(crate) package: String,

@@ -1,5 +1,6 @@
 //! Builds the test programs, and runs several at a time, which `cargo test` can't.
 
+use std::cmp::Reverse;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -9,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::sync::{OnceCell, Semaphore};
 
+use super::finished_run::FinishedRun;
 use super::program::{SCENARIOS, run_program};
 use super::results::{SuiteReport, TestEntry};
 use super::{duties, promises};
@@ -22,6 +24,15 @@ const THREADS: &str = "4";
 
 /// How many programs run in parallel, including the doc tests. Two would leave a third of two cores idle.
 const PROGRAMS_AT_ONCE: usize = 3;
+
+/// The tests of a program that run in one process.
+struct ProgramShare {
+    /// Tells its output from that of the other shares.
+    suffix: &'static str,
+    arguments: &'static [&'static str],
+}
+
+const WHOLE: &[ProgramShare] = &[ProgramShare { suffix: "", arguments: &[] }];
 
 /// Which test programs are built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +62,8 @@ pub(crate) struct TestSuite {
     output_folder: PathBuf,
     doc_results: OnceCell<Vec<TestEntry>>,
     program_slots: Semaphore,
+    /// The results of the programs that need not run again.
+    earlier_results: Vec<TestEntry>,
 }
 
 impl TestSuite {
@@ -65,15 +78,29 @@ impl TestSuite {
         let messages = read_output(build).await.context("the tests can't be built")?;
 
         let mut programs: Vec<_> = messages.lines().filter_map(parse_test_binary).collect();
-        // Start with the last folders, which are at the top of the dependency graph. Their tests take longest, and
-        // would leave a core idle if they began last.
-        programs.sort_by(|a, b| (&b.folder, &b.name).cmp(&(&a.folder, &a.name)));
+        // The longest begin first, because they would leave a core idle if they began last. After those that are known
+        // to be long come the last folders, which are at the top of the dependency graph.
+        programs
+            .sort_by_cached_key(|program| Reverse((is_long(program), program.folder.clone(), program.name.clone())));
 
         let output_folder = target_folder().join("test-output");
         fs::create_dir_all(&output_folder).with_context(|| format!("{} can't be created", output_folder.display()))?;
         note(format_args!("what the tests print is kept in {}", output_folder.display()));
         let program_slots = Semaphore::new(PROGRAMS_AT_ONCE);
-        Ok(Self { options, programs, output_folder, doc_results: OnceCell::new(), program_slots })
+        let doc_results = OnceCell::new();
+        Ok(Self { options, programs, output_folder, doc_results, program_slots, earlier_results: Vec::new() })
+    }
+
+    /// Takes over the results of the last `cargo xtask test`, so that its programs and the doc tests don't run again.
+    ///
+    /// # Errors
+    /// There are no results for this source tree.
+    pub(crate) fn adopt_finished_run(&mut self) -> anyhow::Result<()> {
+        let finished = FinishedRun::load(&repository_root(), &self.output_folder)?;
+        self.programs.retain(|program| !finished.programs.contains(&program.file));
+        self.doc_results = OnceCell::from(Vec::new());
+        self.earlier_results = finished.tests;
+        Ok(())
     }
 
     /// Runs the doc tests, or waits for the run that has already begun. They are the only tests that need cargo's lock
@@ -84,7 +111,7 @@ impl TestSuite {
     pub(crate) async fn finish_doc_tests(&self) -> anyhow::Result<&[TestEntry]> {
         let mut cargo = cargo_test(&self.options);
         cargo.args(["--doc", "--no-fail-fast", "--"]);
-        Ok(self.doc_results.get_or_try_init(|| self.run_tests_of(cargo, "all-crates", "doc")).await?)
+        Ok(self.doc_results.get_or_try_init(|| self.run_tests_of(cargo, "all-crates", "doc", "")).await?)
     }
 
     /// Runs all tests but the scenarios. Failed tests are in the report; an error means that there is no report.
@@ -92,30 +119,45 @@ impl TestSuite {
     /// # Errors
     /// Something that the tests need is not available, or no test matches.
     pub(crate) async fn run(&self) -> anyhow::Result<SuiteReport> {
+        let is_whole_product = self.options.scope == SuiteScope::Product && self.options.filter.is_none();
+        if is_whole_product {
+            let mut run = FinishedRun::begin(&repository_root(), &self.output_folder)?;
+            run.programs.extend(self.programs.iter().map(|program| program.file.clone()));
+            run.tests = self.run_programs().await?;
+            run.save(&self.output_folder)?;
+            return Ok(SuiteReport::of(&run.tests));
+        }
+
+        let mut tests = self.run_programs().await?;
+        if self.options.scope == SuiteScope::Workspace {
+            tests.extend(promises::check_document(&repository_root(), &tests));
+            tests.extend(duties::check_document(&repository_root(), &tests));
+        }
+        Ok(SuiteReport::of(&tests))
+    }
+
+    async fn run_programs(&self) -> anyhow::Result<Vec<TestEntry>> {
         // A long run must not fail late for lack of a download. Tests that are chosen by name fetch what they need.
         if self.options.filter.is_none() {
             let fetched = read_output(built_program("fetch", &["fetch", "zookeeper", "kafka"])).await;
             fetched.context("the tests need a ZooKeeper and Kafka's jars, which can't be had")?;
         }
 
-        let (alone, together): (Vec<_>, Vec<_>) = self.programs.iter().partition(|program| must_run_alone(program));
-        let runs = futures::stream::iter(together).map(|program| self.run_test_binary(program));
+        let mut shares = Vec::new();
+        for program in &self.programs {
+            let choices = if self.options.filter.is_none() { list_shares(program) } else { WHOLE };
+            shares.extend(choices.iter().map(|share| (program, share)));
+        }
+        let runs = futures::stream::iter(shares).map(|(program, share)| self.run_share(program, share));
         let runs = runs.buffer_unordered(PROGRAMS_AT_ONCE).try_concat();
         let (mut tests, doc_tests) = tokio::try_join!(runs, self.finish_doc_tests())?;
         tests.extend_from_slice(doc_tests);
-        for program in alone {
-            tests.extend(self.run_test_binary(program).await?);
-        }
+        tests.extend_from_slice(&self.earlier_results);
         ensure!(
             !tests.is_empty(),
             "no test matches. If you have copied a name from a report, leave out its first two parts: the crate and the program"
         );
-
-        if self.options.scope == SuiteScope::Workspace {
-            tests.extend(promises::check_document(&repository_root(), &tests));
-            tests.extend(duties::check_document(&repository_root(), &tests));
-        }
-        Ok(SuiteReport::of(&tests))
+        Ok(tests)
     }
 
     /// Runs the scenarios with `choice` in their name, one at a time. `label` names the output's files.
@@ -151,20 +193,27 @@ impl TestSuite {
         command
     }
 
-    async fn run_test_binary(&self, program: &TestBinary) -> anyhow::Result<Vec<TestEntry>> {
-        let command = self.command(program, &["--test-threads", THREADS]);
-        self.run_tests_of(command, &program.package, &program.name).await
+    async fn run_share(&self, program: &TestBinary, share: &ProgramShare) -> anyhow::Result<Vec<TestEntry>> {
+        let mut command = self.command(program, &["--test-threads", THREADS]);
+        command.args(share.arguments);
+        self.run_tests_of(command, &program.package, &program.name, share.suffix).await
     }
 
-    async fn run_tests_of(&self, mut command: Command, package: &str, binary: &str) -> anyhow::Result<Vec<TestEntry>> {
+    async fn run_tests_of(
+        &self,
+        mut command: Command,
+        package: &str,
+        binary: &str,
+        suffix: &str,
+    ) -> anyhow::Result<Vec<TestEntry>> {
         command.args(&self.options.filter);
         let _slot = self.program_slots.acquire().await?;
         let started = Instant::now();
-        let output = self.output_folder.join(format!("{package}.{binary}"));
+        let output = self.output_folder.join(format!("{package}.{binary}{suffix}"));
         let tests = run_program(command, package, binary, &output).await?;
         if !tests.is_empty() {
             note(format_args!(
-                "{package} {binary}: {} in {:.1?}",
+                "{package} {binary}{suffix}: {} in {:.1?}",
                 SuiteReport::of(&tests).format_totals(),
                 started.elapsed()
             ));
@@ -173,9 +222,20 @@ impl TestSuite {
     }
 }
 
-/// These programs run many shell scripts, each in a session of its own. Where Linux shares the CPU between sessions,
-/// they leave so little to the other programs that a ZooKeeper does not start in time.
-fn must_run_alone(program: &TestBinary) -> bool {
+/// In one process the integration tests of the test bench would go on long after all others, and leave the cores idle
+/// while they wait.
+fn list_shares(program: &TestBinary) -> &'static [ProgramShare] {
+    if program.package != "testbench" || program.name != "integration" {
+        return WHOLE;
+    }
+    &[
+        ProgramShare { suffix: ".takeover", arguments: &["real_takeover::"] },
+        ProgramShare { suffix: ".others", arguments: &["--skip", "real_takeover::"] },
+    ]
+}
+
+/// Whether the program takes minutes.
+fn is_long(program: &TestBinary) -> bool {
     matches!((program.package.as_str(), program.name.as_str()), ("deployment", "lib") | ("testbench", "integration"))
 }
 

@@ -14,9 +14,13 @@ pub(crate) struct CiArgs {
     /// Leave out features and docs, as `.ci/run` does
     #[arg(long)]
     essential: bool,
+
+    /// Take over the results of `cargo xtask test`, which has just run on the same files, and run only the other tests
+    #[arg(long)]
+    after_test: bool,
 }
 
 pub(crate) async fn run(args: CiArgs) -> anyhow::Result<TaskOutcome> {
     let stages = if args.stages.is_empty() { CiStage::value_variants() } else { &args.stages };
-    ci::run(stages, args.essential).await
+    ci::run(stages, args.essential, args.after_test).await
 }

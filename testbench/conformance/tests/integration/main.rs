@@ -8,3 +8,6 @@ mod errors;
 mod hand_over;
 mod registrar;
 mod startable;
+
+// It is there only for its features: see Cargo.toml.
+use num_traits as _;

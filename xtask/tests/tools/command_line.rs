@@ -38,6 +38,31 @@ fn the_doc_tests_run_once_and_end_before_a_check_compiles() {
 }
 
 #[test]
+fn what_test_has_run_is_reported_by_ci_and_not_run_again() {
+    let target = tempfile::tempdir().unwrap();
+    let recorder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/record_calls.sh");
+    fs::create_dir(target.path().join("debug")).unwrap();
+    for program in ["fetch", "product", "bench"] {
+        symlink(recorder, target.path().join("debug").join(program)).unwrap();
+    }
+    let run = |arguments: &[&str]| {
+        let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
+        xtask.args(arguments).env("CARGO", recorder).env("CARGO_TARGET_DIR", target.path());
+        String::from_utf8(xtask.env("HAS_PROGRAMS", "yes").output().unwrap().stderr).unwrap()
+    };
+
+    let too_early = run(&["ci", "tests", "--after-test"]);
+    assert!(too_early.contains("`cargo xtask test` has not run to its end"), "{too_early}");
+    run(&["test"]);
+    let report = run(&["ci", "tests", "--after-test"]);
+    assert!(report.contains("FAILED product::lib::one") && report.contains("FAILED bench::lib::one"), "{report}");
+    let calls = fs::read_to_string(target.path().join("calls")).unwrap();
+    let mut calls: Vec<&str> = calls.lines().collect();
+    calls.sort_unstable();
+    assert_eq!(calls, ["bench has run", "product has run", "the doc tests have ended"]);
+}
+
+#[test]
 fn a_stage_that_ci_leaves_out_is_reported_as_not_run() {
     let object: Value =
         serde_json::from_slice(&xtask(&["ci", "--essential", "docs", "arrows", "--json"]).stdout).unwrap();
