@@ -211,7 +211,7 @@ pub trait BrokerServers {
         Ok(None)
     }
 
-    /// Does the slow work that needs no permit, such as building the agent. This affects neither the running broker nor
+    /// Does the slow work that needs no permit, such as the smoke test. This affects neither the running broker nor
     /// its next start.
     async fn prepare_switch<'a>(
         &'a self,
