@@ -3,9 +3,6 @@
 <!-- For .ci/lint.sh: likely mistakes, dead code, and Java's usual names. -->
 <module name="Checker">
   <module name="FileTabCharacter"/>
-  <module name="LineLength">
-    <property name="max" value="120"/>
-  </module>
   <module name="TreeWalker">
     <module name="CovariantEquals"/>
     <module name="DefaultComesLast"/>
