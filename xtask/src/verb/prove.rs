@@ -17,8 +17,35 @@ use crate::repository_root;
 /// Nextest counts in whole threads, but most scenarios need a part of a core. `.config/nextest.toml` says how many slots each one takes.
 const SLOTS_PER_CORE: usize = 3;
 
-const BESIDES_THE_SUM: &str = "Add the debug build, which `cargo xtask ci` shares: up to ten minutes on two cores. It makes the \
-                               simulators slower, but two or three scenarios run at a time.";
+const BESIDES_THE_SUM: &str = "Two or three of them run at a time. Before that, what has changed is compiled twice: with \
+                               optimization for the simulators, and as for `cargo xtask ci`. On two cores each of these builds \
+                               takes ten minutes or more the first time.";
+
+/// What scenarios run with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TestedBuild {
+    /// The program that we ship, and an optimized test bench.
+    Shipped,
+    /// The simulators alone, optimized as in [`Self::Shipped`]. A debug build would make them up to 25 times as slow.
+    Simulators,
+    /// The build of `cargo xtask ci`.
+    Debug,
+}
+
+impl TestedBuild {
+    fn cargo_arguments(self) -> &'static [&'static str] {
+        match self {
+            Self::Shipped => &["--workspace", "--cargo-profile", "optimized"],
+            Self::Simulators => &["--package", "sim", "--cargo-profile", "optimized"],
+            Self::Debug => &["--workspace"],
+        }
+    }
+
+    /// The commit as the results of this build name it.
+    fn label(self, commit: &str) -> String {
+        if self == Self::Debug { format!("{commit} (debug)") } else { commit.to_owned() }
+    }
+}
 
 #[derive(clap::Args)]
 pub(crate) struct ProveArgs {
@@ -26,7 +53,7 @@ pub(crate) struct ProveArgs {
     filters: Vec<String>,
 
     /// Run only the simulators, and the scenarios that testbench/changes.toml has for the changed files: those since a
-    /// commit such as main, committed or not, or those of a range such as A..B or A^!. Implies --unoptimized
+    /// commit such as main, committed or not, or those of a range such as A..B or A^!. The scenarios get the debug build
     #[arg(long, value_name = "COMMITS")]
     changed: Option<String>,
 
@@ -59,8 +86,9 @@ pub(crate) struct ProveArgs {
 }
 
 impl ProveArgs {
-    fn tests_shipped_program(&self) -> bool {
-        !self.unoptimized && self.changed.is_none()
+    /// The build for all but the simulators of --changed.
+    fn main_build(&self) -> TestedBuild {
+        if self.unoptimized || self.changed.is_some() { TestedBuild::Debug } else { TestedBuild::Shipped }
     }
 
     /// Whether the filters let this scenario run, as they do in nextest.
@@ -68,11 +96,6 @@ impl ProveArgs {
         let is_in_name = |text: &String| name.contains(text);
         let is_wanted = self.filters.is_empty() || self.filters.iter().any(is_in_name);
         is_wanted && !self.skip.iter().any(is_in_name)
-    }
-
-    /// The commit as the rows of this run name it.
-    fn label(&self, commit: &str) -> String {
-        if self.tests_shipped_program() { commit.to_owned() } else { format!("{commit} (debug)") }
     }
 }
 
@@ -84,31 +107,46 @@ pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
         None => ScenarioNames::new(),
     };
 
-    let mut filterset = format!("not ({})", format_filterset(&proved));
-    if let Some(revisions) = &args.changed {
+    let parts = if let Some(revisions) = &args.changed {
         let mut chosen = choose_for_changes(&checkout, revisions)?;
-        chosen.retain(|name| args.admits(name) && !proved.contains(name));
+        chosen.retain(|name| args.admits(name));
+        ensure!(!chosen.is_empty(), "the filters leave none of the scenarios for this change");
+        chosen.retain(|name| !proved.contains(name));
         let table = format_minutes(&chosen, &read_results(&checkout)?);
         if args.list {
             return Ok(TaskOutcome::from_lines(table).add_line(BESIDES_THE_SUM).field("scenarios", &chosen));
         }
         note(table.join("\n"));
-        filterset = format_filterset(&chosen);
-    }
+        divide_by_build(chosen, args.unoptimized)
+    } else {
+        vec![(args.main_build(), format!("not ({})", format_filterset(&proved)))]
+    };
 
     let version = cargo().args(["nextest", "--version"]).output().context("cargo can't be run")?;
     ensure!(version.status.success(), "cargo-nextest is not installed: run `cargo install --locked cargo-nextest`");
-    let mut nextest = build_nextest_command(args, &filterset);
-    if !args.list {
-        nextest.envs(commit.map(|commit| ("PROVE_COMMIT", args.label(&commit))));
-        if args.tests_shipped_program() {
-            nextest.env("PROVE_PROGRAM", build_shipped_program()?);
+    let mut has_passed = true;
+    for (build, filterset) in parts {
+        let mut nextest = build_nextest_command(args, build, &filterset);
+        if !args.list {
+            nextest.envs(commit.as_deref().map(|commit| ("PROVE_COMMIT", build.label(commit))));
+            if build == TestedBuild::Shipped {
+                nextest.env("PROVE_PROGRAM", build_shipped_program()?);
+            }
         }
+        let status = nextest.status().context("cargo-nextest can't be run")?;
+        has_passed &= status.success();
     }
-
-    let status = nextest.status().context("cargo-nextest can't be run")?;
-    ensure!(status.success(), "the proof has failed: see above");
+    ensure!(has_passed, "the proof has failed: see above");
     Ok(TaskOutcome::default())
+}
+
+/// Each build that these scenarios need, with a filterset of those that it runs.
+fn divide_by_build(names: ScenarioNames, unoptimized: bool) -> Vec<(TestedBuild, String)> {
+    let (simulators, others): (ScenarioNames, _) =
+        names.into_iter().partition(|name| name.starts_with("sim::") && !unoptimized);
+    let parts = [(TestedBuild::Simulators, simulators), (TestedBuild::Debug, others)];
+    let needed = parts.into_iter().filter(|(_, names)| !names.is_empty());
+    needed.map(|(build, names)| (build, format_filterset(&names))).collect()
 }
 
 /// The scenarios that a recorded run at this commit leaves out. A pass of the program that we ship stands for one of
@@ -116,7 +154,7 @@ pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
 fn list_proved(checkout: &Path, args: &ProveArgs, commit: &str) -> anyhow::Result<ScenarioNames> {
     let rows = read_results(checkout)?;
     let mut proved = list_passed_at(&rows, commit);
-    proved.extend(list_passed_at(&rows, &args.label(commit)));
+    proved.extend(list_passed_at(&rows, &args.main_build().label(commit)));
     if let Some(first) = &args.resume {
         proved.extend(list_still_proved(checkout, &rows, first)?);
     }
@@ -129,17 +167,18 @@ fn format_filterset(names: &ScenarioNames) -> String {
     if tests.is_empty() { "none()".to_owned() } else { tests.join(" | ") }
 }
 
-fn build_nextest_command(args: &ProveArgs, filterset: &str) -> Command {
+fn build_nextest_command(args: &ProveArgs, build: TestedBuild, filterset: &str) -> Command {
     let mut nextest = cargo();
-    nextest.args(["nextest", if args.list { "list" } else { "run" }]);
-    nextest.args(["--workspace", "--all-features", "--locked", "--test", "scenarios"]);
+    if args.list {
+        nextest.args(["nextest", "list"]).args(TestedBuild::Debug.cargo_arguments());
+    } else {
+        nextest.args(["nextest", "run"]).args(build.cargo_arguments());
+    }
+    nextest.args(["--all-features", "--locked", "--test", "scenarios"]);
     nextest.args(["--profile", "prove", "--run-ignored", "only", "--filterset", filterset]);
     if !args.list {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         nextest.arg(format!("--test-threads={}", cores * SLOTS_PER_CORE));
-        if args.tests_shipped_program() {
-            nextest.args(["--cargo-profile", "optimized"]);
-        }
         if args.record {
             // All of them may have passed already.
             nextest.arg("--no-tests=warn");
@@ -153,4 +192,20 @@ fn build_nextest_command(args: &ProveArgs, filterset: &str) -> Command {
         nextest.args(["--skip", text]);
     }
     nextest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_change_only_the_simulators_are_optimized_and_nothing_is_built_in_vain() {
+        let divide =
+            |names: &str, unoptimized| divide_by_build(names.split(' ').map(str::to_owned).collect(), unoptimized);
+        let simulators = (TestedBuild::Simulators, "test(=sim::a) | test(=sim::b)".to_owned());
+        let others = (TestedBuild::Debug, "test(=demo::a)".to_owned());
+        assert_eq!(divide("sim::a demo::a sim::b", false), [simulators.clone(), others]);
+        assert_eq!(divide("sim::a sim::b", false), [simulators]);
+        assert_eq!(divide("sim::a", true), [(TestedBuild::Debug, "test(=sim::a)".to_owned())]);
+    }
 }
