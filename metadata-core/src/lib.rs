@@ -66,4 +66,6 @@ pub mod record;
 pub mod rollback;
 pub mod secret;
 pub mod store;
+#[doc(hidden)]
+pub mod stored_format;
 pub mod uuid;
