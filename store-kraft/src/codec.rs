@@ -6,8 +6,13 @@
 //! bytes may be on a disk. Sizes are checked before memory is allocated, and no bytes may be left over.
 
 use std::fmt;
+use std::path::Path;
 
+use bincode::error::DecodeError;
 use bytes::Bytes;
+use kafka_log::FileDamage;
+use kafka_log::damage::LogError;
+use metadata_core::stored_format::{FormatVersion, UnreadableData};
 use serde::de::{DeserializeOwned, Error as _, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -54,14 +59,41 @@ const VERSION: u8 = 1;
 pub(crate) enum CodecError {
     #[error("it is not of format {FORMAT}, kind {expected:?}, version {VERSION}, but starts with {found:02x?}")]
     Header { expected: ValueKind, found: Vec<u8> },
+    #[error(transparent)]
+    Newer(UnreadableData),
+    /// The layout is right, but it has a word or a variant that this build does not know.
+    #[error("written by a newer zk2kraft: {0}")]
+    Unknown(String),
     #[error("it has {0} bytes too many")]
     Trailing(usize),
     #[error("it has {0} bytes, at most {BYTES_MAX} are allowed")]
     TooLarge(usize),
     #[error(transparent)]
-    Decode(#[from] bincode::error::DecodeError),
+    Decode(DecodeError),
     #[error(transparent)]
     Encode(#[from] bincode::error::EncodeError),
+}
+
+impl From<DecodeError> for CodecError {
+    fn from(error: DecodeError) -> Self {
+        match error {
+            // This is how bincode passes on the objection of a type's own `Deserialize`.
+            DecodeError::OtherString(objection) => Self::Unknown(objection),
+            other => Self::Decode(other),
+        }
+    }
+}
+
+impl CodecError {
+    /// The error for the value `what` at `position` in `file`. Its checksum must have been right, because only then do unknown
+    /// bytes show a newer writer.
+    pub(crate) fn at(self, file: &Path, position: u64, what: &str) -> LogError {
+        let file = file.to_owned();
+        match self {
+            Self::Newer(_) | Self::Unknown(_) => LogError::Newer { file, reason: self.to_string() },
+            _ => FileDamage { file, position, offset: None, reason: format!("{what} can't be read: {self}") }.into(),
+        }
+    }
 }
 
 fn config<const LIMIT: usize>() -> impl bincode::config::Config {
@@ -94,7 +126,7 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Resu
         return Err(CodecError::TooLarge(bytes.len()));
     }
     let Some(body) = bytes.strip_prefix(&[FORMAT, kind as u8, VERSION]) else {
-        return Err(CodecError::Header { expected: kind, found: bytes.iter().take(3).copied().collect() });
+        return Err(explain_header(kind, bytes));
     };
     // bincode allocates the announced length of a string, up to its limit, before it finds that the bytes are missing.
     // So a small body is decoded with a small limit. The limit can't be the body's own length, because it must be a
@@ -108,6 +140,19 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Resu
         0 => Ok(value),
         rest => Err(CodecError::Trailing(rest)),
     }
+}
+
+fn explain_header(kind: ValueKind, bytes: &[u8]) -> CodecError {
+    if let [format, found_kind, version, ..] = *bytes
+        && found_kind == kind as u8
+    {
+        for (known, found) in [(FORMAT, format), (VERSION, version)] {
+            if let Err(newer @ UnreadableData::Newer { .. }) = FormatVersion(known.into()).check(found.into()) {
+                return CodecError::Newer(newer);
+            }
+        }
+    }
+    CodecError::Header { expected: kind, found: bytes.iter().take(3).copied().collect() }
 }
 
 /// Bytes that are encoded as a whole, not one by one. `Debug` shows only their number, because they may contain
@@ -182,8 +227,13 @@ mod tests {
         assert_matches!(decode::<Sample>(ValueKind::Entry, &bytes), Err(CodecError::Header { .. }));
         for at in 0..3 {
             let mut other = bytes.clone();
-            other[at] += 1;
+            other[at] -= 1;
             assert_matches!(decode::<Sample>(ValueKind::Vote, &other), Err(CodecError::Header { .. }));
+        }
+        for at in [0, 2] {
+            let mut newer = bytes.clone();
+            newer[at] += 1;
+            assert_matches!(decode::<Sample>(ValueKind::Vote, &newer), Err(CodecError::Newer(_)));
         }
         let mut longer = bytes.clone();
         longer.push(0);

@@ -73,6 +73,9 @@ mod raftlog;
 mod sealed_file;
 mod sidecar;
 mod supervision;
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub mod testkit;
 mod watermark;
 
 pub use kraft_log::{KraftLog, RecoveryReport};

@@ -94,16 +94,16 @@ struct PeerSetup {
 }
 
 /// The content of the directory, verified and repaired.
-struct RecoveredDirectory {
+pub(crate) struct RecoveredDirectory {
     layout: DirectoryLayout,
     directory_id: DirectoryId,
     lock: Arc<DirectoryLock>,
-    raft_log: OpenedRaftLog,
-    sidecar: Sidecar,
+    pub(crate) raft_log: OpenedRaftLog,
+    pub(crate) sidecar: Sidecar,
     log: SegmentWriter,
-    images: SidecarImages,
-    cache: Option<Arc<ImageCache>>,
-    recovery: RecoveryReport,
+    pub(crate) images: SidecarImages,
+    pub(crate) cache: Option<Arc<ImageCache>>,
+    pub(crate) recovery: RecoveryReport,
 }
 
 /// A log whose threads and tasks are running.
@@ -154,6 +154,13 @@ fn add_rebuild_advice(error: Error, options: &KraftLogOptions) -> Error {
 
 async fn listen(peers: &PeerOptions) -> Result<TcpListener> {
     peers.timeouts.check()?;
+    // In the stored membership a space ends the address, so the log could not be read again.
+    if let Some(address) = peers.voters.values().find(|address| address.contains(' ')) {
+        return Err(Error::not_applied(
+            ErrorKind::Invalid,
+            format!("the voter's address {address:?} contains a space"),
+        ));
+    }
     TcpListener::bind(peers.listen.as_str()).await.map_err(|error| {
         let message =
             format!("can't listen for other controllers at {}: {error}; choose another address", peers.listen);
@@ -171,7 +178,7 @@ fn load_transport_security(peers: &PeerOptions) -> Result<TransportSecurity> {
     }
 }
 
-fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
+pub(crate) fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
     let layout = DirectoryLayout::new(&options.data_dir);
     let path = layout.meta_properties();
     let not_formatted = || {

@@ -45,7 +45,7 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path, kind: ValueKind) -> Result<
     if stored != computed {
         return Err(damage(format!("the checksum is {computed:08x}, but {stored:08x} is stored")).into());
     }
-    codec::decode(kind, value).map(Some).map_err(|error| damage(error.to_string()).into())
+    codec::decode(kind, value).map(Some).map_err(|error| error.at(path, 0, "its content"))
 }
 
 #[cfg(test)]
@@ -53,6 +53,26 @@ mod tests {
     use std::assert_matches;
 
     use super::*;
+
+    #[test]
+    fn a_newer_version_or_an_unknown_seal_is_refused_and_is_not_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("sidecar");
+        let unknown_seal = codec::encode(ValueKind::Sidecar, &"h:1 - - frozen").unwrap();
+        let rows = [
+            (vec![1, 4, 2, 0], "format 2, and this build reads up to 1"),
+            (unknown_seal, "the quorum's membership has the unknown word \"frozen\""),
+        ];
+        for (value, reason) in rows {
+            std::fs::write(&path, [&crc32c::crc32c(&value).to_be_bytes()[..], &value].concat()).unwrap();
+            let error = read::<crate::quorum::types::MemberAddress>(&path, ValueKind::Sidecar).unwrap_err();
+            assert!(
+                error.to_string().contains(&format!("sidecar was written by a newer zk2kraft: {reason}")),
+                "{error}"
+            );
+            assert_eq!(metadata_core::error::Error::from(error).kind(), metadata_core::error::ErrorKind::Unsupported);
+        }
+    }
 
     #[test]
     fn a_value_comes_back_and_damage_is_named() {

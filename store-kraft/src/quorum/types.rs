@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use metadata_core::foreign_text::excerpt;
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
 use openraft::type_config::alias;
@@ -27,8 +28,11 @@ pub(crate) fn node_id(raft: RaftNodeId) -> NodeId {
 /// A member's address, its data directory, and the log that it belongs to. The text form is `host:port`, followed by
 /// the directory's id, the log's id, the seal, the standing order and the ledger, separated by spaces, with `-` for each that is
 /// not set. A quorum of one may have no address: the text then begins with a space, or is empty.
+///
+/// Any other word is refused, because a seal that counted as none would let a leader act on a closed log. A build that
+/// adds a word must raise the version in `codec`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(into = "String", from = "String")]
+#[serde(into = "String", try_from = "String")]
 pub(crate) struct MemberAddress {
     /// `host:port`, or empty.
     pub(crate) address: String,
@@ -122,17 +126,37 @@ impl From<MemberAddress> for String {
     }
 }
 
-impl From<String> for MemberAddress {
-    fn from(text: String) -> Self {
-        let mut parts = text.split(' ');
-        let address = parts.next().unwrap_or_default().to_owned();
-        let mut id = || parts.next()?.parse::<Uuid>().ok().map(DirectoryId);
-        let directory_id = id();
-        let log_id = id();
-        let seal = parts.next().and_then(|word| QuorumSeal::ALL.into_iter().find(|seal| seal.word() == word));
-        let order = parts.next().and_then(StandingOrder::new);
-        let ledger = parts.next().and_then(StandingOrder::new);
-        Self { address, directory_id, log_id, seal, order, ledger }
+/// A word in the text of a [`MemberAddress`] that this build can't read.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the quorum's membership has the unknown word {:?}", excerpt(.0))]
+pub(crate) struct UnknownWord(String);
+
+/// Parses a word that is `-` or missing if it is not set.
+fn parse_word<T>(word: Option<&str>, parse: impl Fn(&str) -> Option<T>) -> Result<Option<T>, UnknownWord> {
+    match word {
+        None | Some("-") => Ok(None),
+        Some(word) => parse(word).map(Some).ok_or_else(|| UnknownWord(word.to_owned())),
+    }
+}
+
+impl TryFrom<String> for MemberAddress {
+    type Error = UnknownWord;
+
+    fn try_from(text: String) -> Result<Self, UnknownWord> {
+        let parse_id = |word: &str| word.parse::<Uuid>().ok().map(DirectoryId);
+        let mut words = text.split(' ');
+        let member = Self {
+            address: words.next().unwrap_or_default().to_owned(),
+            directory_id: parse_word(words.next(), parse_id)?,
+            log_id: parse_word(words.next(), parse_id)?,
+            seal: parse_word(words.next(), |word| QuorumSeal::ALL.into_iter().find(|seal| seal.word() == word))?,
+            order: parse_word(words.next(), |word| StandingOrder::new(word))?,
+            ledger: parse_word(words.next(), |word| StandingOrder::new(word))?,
+        };
+        match words.next() {
+            Some(word) => Err(UnknownWord(word.to_owned())),
+            None => Ok(member),
+        }
     }
 }
 
@@ -227,7 +251,20 @@ mod tests {
             ),
         ] {
             assert_eq!(String::from(member.clone()), text);
-            assert_eq!(MemberAddress::from(text), member);
+            assert_eq!(MemberAddress::try_from(text), Ok(member));
+        }
+    }
+
+    #[test]
+    fn a_word_that_is_not_known_is_never_taken_for_none() {
+        for (text, word) in [
+            ("h:1 x", "x"),
+            ("h:1 - x", "x"),
+            ("h:1 - - frozen", "frozen"),
+            ("h:1 - - - ö", "ö"),
+            ("h:1 - - - - - x", "x"),
+        ] {
+            assert_eq!(MemberAddress::try_from(text.to_owned()), Err(UnknownWord(word.to_owned())), "{text}");
         }
     }
 

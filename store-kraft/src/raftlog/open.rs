@@ -4,15 +4,16 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use kafka_log::FileDamage;
-use kafka_log::damage::{FormatError, LogError};
+use kafka_log::damage::LogError;
 use kafka_log::disk::{DiskContext, FileSystem};
+use metadata_core::stored_format::{FormatVersion, UnreadableData};
 
 use super::entry::{self, StoredLogId};
 use super::frame;
 use super::synced::{SyncedFile, SyncedPosition};
 use super::table::{FrameLocation, RaftSegment, TableState};
 use super::writer::{self, RaftLogFiles};
-use crate::codec::ValueKind;
+use crate::codec::{CodecError, ValueKind};
 use crate::quorum::types::{LogId, RaftVote};
 use crate::sealed_file;
 
@@ -59,16 +60,11 @@ impl OpenedRaftLog {
             check_follows(&path, *first, previous_end, purged)?;
             let file = disk.open(&path)?;
             let bytes = std::fs::read(&path).context("read", &path)?;
-            let scanned = scan(&bytes, *first).map_err(|reason| FileDamage {
-                file: path.clone(),
-                position: 0,
-                offset: None,
-                reason: reason.to_string(),
-            })?;
+            let scanned = scan(&bytes, *first).ok_or_else(|| explain_foreign_segment(&path, &bytes))?;
 
             let segment = RaftSegment { first: *first, file, frame_locations: scanned.frame_locations };
-            if let Some(FrameFlaw::Unreadable(reason)) = scanned.flaw {
-                return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
+            if let Some(FrameFlaw::Unreadable(error)) = scanned.flaw {
+                return Err(error.at(&path, scanned.end, &format!("entry {} of Raft's log", segment.end())));
             } else if let Some(FrameFlaw::Torn(reason)) = scanned.flaw {
                 let place = FileDamage { file: path.clone(), position: scanned.end, offset: None, reason };
                 check_torn(&bytes, &place, SyncedPart::of_segment(*first, is_last, synced))?;
@@ -95,6 +91,13 @@ impl OpenedRaftLog {
     /// The term of the vote, which is the latest that this node knows; 0 before its first vote.
     pub(crate) fn term(&self) -> u64 {
         self.vote.map_or(0, |vote| vote.leader_id.term)
+    }
+
+    /// All entries that are not purged.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn read_entries(self) -> Result<Vec<crate::quorum::types::RaftEntry>, super::EntryError> {
+        let table = super::RaftLogTable::new(self.state);
+        table.existing_range(0, u64::MAX).map(|index| table.read(index)).collect()
     }
 
     /// The last entry, or the last purged one.
@@ -200,19 +203,33 @@ enum FrameFlaw {
     /// The bytes are not a valid frame for this place, so they may belong to a torn flush.
     Torn(String),
     /// The frame is valid, but its entry is unknown to this version.
-    Unreadable(String),
+    Unreadable(CodecError),
 }
 
-/// Reads a segment's frames. An error means that the file is not a segment at all.
-fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
+/// The error for a file that does not begin with [`SEGMENT_MAGIC`].
+fn explain_foreign_segment(path: &Path, bytes: &[u8]) -> LogError {
+    let [file_type @ .., known] = SEGMENT_MAGIC;
+    let file = path.to_owned();
+    // The version has no checksum. But another version has other frames, so before one of ours it must be damaged.
+    let version = bytes.strip_prefix(&file_type).and_then(<[u8]>::split_first);
+    let version = version.filter(|(_, frames)| frame::parse(frames).is_err());
+    match version.map(|(found, _)| FormatVersion(known.into()).check((*found).into())) {
+        Some(Err(newer @ UnreadableData::Newer { .. })) => LogError::Newer { file, reason: newer.to_string() },
+        _ => FileDamage { file, position: 0, offset: None, reason: "it is not a segment of Raft's log".to_owned() }
+            .into(),
+    }
+}
+
+/// Reads a segment's frames; `None` if the file is not a segment of this version.
+fn scan(bytes: &[u8], first: u64) -> Option<SegmentScan> {
     let mut scanned = SegmentScan { frame_locations: Vec::new(), end: 0, flaw: None };
     let Some(mut rest) = bytes.strip_prefix(&SEGMENT_MAGIC) else {
         // The file is created and then its first bytes are written, so either may be all that reached the disk.
         if SEGMENT_MAGIC.starts_with(bytes) || bytes.iter().all(|byte| *byte == 0) {
             scanned.flaw = Some(FrameFlaw::Torn("the segment's header is incomplete".to_owned()));
-            return Ok(scanned);
+            return Some(scanned);
         }
-        return Err(FormatError::new("it is not a segment of Raft's log, or one of a version that is not known here"));
+        return None;
     };
     scanned.end = SEGMENT_MAGIC.len() as u64;
     while !rest.is_empty() {
@@ -228,7 +245,7 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
             }
         }
     }
-    Ok(scanned)
+    Some(scanned)
 }
 
 /// The place of the entry at the start of `bytes`, which must have the index `index`, and its frame's size.
@@ -238,8 +255,7 @@ fn parse_frame_location(bytes: &[u8], position: u64, index: u64) -> Result<(Fram
         let reason = format!("the frame says that its flush starts after it, at byte {}", frame.flush_start);
         return Err(FrameFlaw::Torn(reason));
     }
-    let unreadable = |error| FrameFlaw::Unreadable(format!("entry {index} of Raft's log can't be read: {error}"));
-    let entry = entry::decode(frame.entry).map_err(unreadable)?;
+    let entry = entry::decode(frame.entry).map_err(FrameFlaw::Unreadable)?;
     if entry.log_id.index != index {
         let found = entry.log_id.index;
         return Err(FrameFlaw::Torn(format!("found entry {found} of Raft's log where entry {index} is expected")));

@@ -174,6 +174,13 @@ fn a_whole_frame_whose_entry_is_not_known_is_refused_and_left_alone() {
     assert_eq!((&damage.file, damage.position), (&last, position));
     assert!(damage.reason.contains("entry 13 of Raft's log can't be read"), "{damage}");
     assert_eq!(fs::read(&last).unwrap(), bytes);
+
+    bytes.truncate(position as usize);
+    super::frame::put(&mut bytes, position, b"\x01\x01\x02 an entry of version 2");
+    fs::write(&last, &bytes).unwrap();
+    let refused = try_open(&FileSystem::default(), dir.path()).err();
+    assert_matches!(refused, Some(LogError::Newer { file, .. }) if file == last);
+    assert_eq!(fs::read(&last).unwrap(), bytes);
 }
 
 #[test]
@@ -250,7 +257,8 @@ fn a_segment_of_another_version_is_refused_and_left_alone() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("00000000000000000000.entries");
     fs::write(&path, b"kraft-e\x02 whatever a later version writes").unwrap();
-    assert!(damage(dir.path()).reason.contains("not known here"));
+    let refused = try_open(&FileSystem::default(), dir.path()).err();
+    assert_matches!(refused, Some(LogError::Newer { reason, .. }) if reason.contains("format 2"));
     assert!(fs::metadata(&path).unwrap().len() > 8);
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::Offset;
+use metadata_core::stored_format::USE_NEWER_BUILD;
 
 use crate::disk::DiskError;
 
@@ -49,6 +50,14 @@ pub enum LogError {
     /// The content is damaged.
     #[error(transparent)]
     Damage(#[from] FileDamage),
+    /// The file may be intact, but a newer build has written it.
+    #[error("{} was {reason}; {USE_NEWER_BUILD}", file.display())]
+    Newer {
+        /// The file.
+        file: PathBuf,
+        /// What this build does not know, in words that begin with "written by".
+        reason: String,
+    },
     /// A read was to start in the middle of a batch.
     #[error("offset {from} is inside the batch that starts at offset {base}: a read must begin where a batch does")]
     InsideBatch {
@@ -64,6 +73,7 @@ impl From<LogError> for Error {
         match error {
             LogError::Disk(error) => error.into(),
             LogError::Damage(damage) => damage.into(),
+            newer @ LogError::Newer { .. } => Self::not_applied(ErrorKind::Unsupported, newer.to_string()),
             inside @ LogError::InsideBatch { .. } => Self::not_applied(ErrorKind::Invalid, inside.to_string()),
         }
     }
