@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use metadata_core::stored_format::{USE_NEWER_BUILD, UnreadableData};
 use serde::{Deserialize, Serialize};
 
 use super::{BackupOrigin, BackupZnode, FORMAT, ZkBackup};
@@ -69,18 +70,15 @@ impl ZkBackup {
     /// Parses the text of a backup's file.
     ///
     /// # Errors
-    /// The text is not a backup; the message names the line.
+    /// The text is not a backup, and the message names the line; or it is of a newer format.
     pub fn parse(text: &str) -> Result<Self, BackupFormatError> {
         let mut lines = text.lines().enumerate().map(|(number, line)| (number + 1, line));
         let first = lines.next().map(|(_, line)| line).unwrap_or_default();
         let origin: BackupOrigin =
-            serde_json::from_str(first).map_err(|error| BackupFormatError::new(format!("line 1: {error}")))?;
-        if origin.format != FORMAT {
-            return Err(BackupFormatError::new(format!(
-                "line 1: format {} is not supported, expected {FORMAT}",
-                origin.format
-            )));
-        }
+            FORMAT.parse_json_versioned_by("format", first.as_bytes()).map_err(|why| match why {
+                UnreadableData::Newer { .. } => BackupFormatError::new(format!("it was {why}; {USE_NEWER_BUILD}")),
+                _ => BackupFormatError::new(format!("line 1: {why}")),
+            })?;
 
         let mut znodes = BTreeMap::new();
         for (number, line) in lines {
@@ -221,7 +219,8 @@ mod tests {
         let head = tree([]).to_text();
         for (text, reason) in [
             (String::new(), "line 1: "),
-            (head.replace("\"format\":1", "\"format\":2"), "line 1: format 2 is not supported"),
+            (head.replace("\"format\":1", "\"format\":2"), "it was written by a newer zk2kraft: format 2"),
+            ("{\"format\":2}\n".to_owned(), "it was written by a newer zk2kraft: format 2"),
             (format!("{head}{{\"path\":\"/b\"}}\n{{\"path\":\"/a\"}}\n"), "line 3: /a is out of order"),
             (format!("{head}{{\"path\":\"/a\"}}\n{{\"path\":\"/a\"}}\n"), "line 3: /a is out of order"),
             (format!("{head}{{\"path\":\"/a\",\"x\":1}}\n"), "line 2: unknown field"),

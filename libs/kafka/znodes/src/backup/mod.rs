@@ -7,6 +7,7 @@ mod redaction;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use metadata_core::stored_format::FormatVersion;
 use serde::{Deserialize, Serialize};
 
 use crate::znode::Znode;
@@ -15,7 +16,7 @@ use crate::znode::access_list::ZkAcl;
 pub use self::file::BackupFormatError;
 
 /// The version of the file format.
-const FORMAT: u32 = 1;
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// Where a backup comes from.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +45,7 @@ impl BackupOrigin {
 
     /// The origin of a backup of a live cluster in this state.
     pub fn live(state: impl Into<String>) -> Self {
-        Self { format: FORMAT, state: state.into(), ..Self::default() }
+        Self { format: FORMAT.0, state: state.into(), ..Self::default() }
     }
 }
 

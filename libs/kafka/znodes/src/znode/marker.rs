@@ -6,6 +6,7 @@
 use bytes::Bytes;
 pub use fencing::{QuorumIdentity, SyncState};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs, ZkVersion};
+use metadata_core::stored_format::{FormatVersion, USE_NEWER_BUILD};
 
 use super::MalformedData;
 use super::json::{JsonObject, ObjectWriter};
@@ -61,7 +62,7 @@ impl MigrationMarker {
     ///
     /// # Errors
     /// There is no data, or it is not a JSON object, has a version other than 0, lacks a value, has one of the wrong
-    /// type, or has only some of our keys.
+    /// type, has only some of our keys, or has them in a newer format.
     pub fn decode(data: Option<&[u8]>) -> Result<Self, MalformedData> {
         let data = data.filter(|data| !data.is_empty()).ok_or_else(|| {
             MalformedData::new(
@@ -119,6 +120,10 @@ impl MigrationMarker {
 const OUR_KEYS: [&str; 8] =
     ["quorum", "epoch_zk_version", "epoch_began", "sync", "batch_end", "next_op", "notify", "projection"];
 
+/// The version of our keys. Kafka's `version` must stay 0, so they have a key of their own, which version 1 leaves out.
+const FORMAT: FormatVersion = FormatVersion(1);
+const FORMAT_KEY: &str = "zk2kraft_format";
+
 fn read_u32(json: &JsonObject, key: &str) -> Result<u32, MalformedData> {
     let value = json.long(key)?;
     u32::try_from(value).map_err(|_| MalformedData::new(format!("`{key}` {value} is out of range")))
@@ -126,6 +131,10 @@ fn read_u32(json: &JsonObject, key: &str) -> Result<u32, MalformedData> {
 
 impl ChainState {
     fn decode(json: &JsonObject) -> Result<Option<Self>, MalformedData> {
+        if json.has(FORMAT_KEY) {
+            let checked = FORMAT.check(read_u32(json, FORMAT_KEY)?.into());
+            checked.map_err(|why| MalformedData::new(format!("{why}; {USE_NEWER_BUILD}")))?;
+        }
         if !OUR_KEYS.iter().any(|key| json.has(key)) {
             return Ok(None);
         }
@@ -199,6 +208,13 @@ mod tests {
         assert_eq!(marker.chain, None);
         assert!(marker.copy_is_complete());
         assert_eq!(marker.encode(), json);
+    }
+
+    #[test]
+    fn the_marker_of_a_newer_build_is_not_taken_for_kafkas() {
+        let json = r#"{"version":0,"kraft_controller_id":3000,"kraft_controller_epoch":7,"kraft_metadata_offset":1042,"kraft_metadata_epoch":6,"zk2kraft_format":2}"#;
+        let error = MigrationMarker::decode(Some(json.as_bytes())).unwrap_err().to_string();
+        assert!(error.starts_with("written by a newer zk2kraft: format 2, and this build reads up to 1"), "{error}");
     }
 
     #[test]
