@@ -59,7 +59,6 @@ pub struct ClusterInventory {
     /// Every access control entry.
     rights: BTreeSet<String>,
     /// The errors that brokers returned to `DescribeAcls`, as they do if they have no authorizer.
-    #[serde(default)]
     refusals_of_rights: BTreeSet<String>,
 }
 

@@ -48,6 +48,9 @@ mod settings;
 mod startup;
 mod takeover;
 mod takeover_order;
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub mod testkit;
 mod zookeeper_store;
 
 pub use control_protocol::{

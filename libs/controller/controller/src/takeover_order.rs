@@ -9,8 +9,12 @@ use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
+use metadata_core::stored_format::FormatVersion;
 use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, StandingOrder};
+
+/// Version 1 does not write its number, because an order has no bytes to spare.
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// An order as it is kept in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +31,6 @@ pub(crate) struct StoredOrder {
     pub(crate) uncompared: BTreeSet<NodeId>,
     /// The highest broker epoch in `/brokers/ids` when the order was given. A broker with a higher epoch has been
     /// restarted since.
-    #[serde(default)]
     pub(crate) newest_run: i64,
     /// The oldest release among the brokers when the order was given, if that needs the agent. The order then stays in
     /// the log, so that later leaders know the release.
@@ -54,9 +57,10 @@ impl StoredOrder {
     /// Replaces the order in the log, or removes it if nothing is left to remember.
     ///
     /// # Errors
-    /// The order names too many brokers, or this controller does not lead. In the latter case the order may have been
-    /// written anyway.
+    /// The order in the log can't be read, this one names too many brokers, or this controller does not lead. In the
+    /// last case the order may have been written anyway.
     pub(crate) async fn write(&self, log: &dyn QuorumLog) -> Result<(), Failure> {
+        Self::check_readable(log)?;
         let too_long =
             || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
         let names_no_broker = self.order.without.is_empty() && self.uncompared.is_empty();
@@ -78,8 +82,16 @@ impl StoredOrder {
         StandingOrder::new(serde_json::to_string(self).ok()?)
     }
 
-    /// The order in the log; `None` if there is none, or if it can't be read, for example because a newer version wrote
-    /// it.
+    /// Checks that the order in the log can be read, if there is one. The other functions assume the worst of one that
+    /// can't, because the controller must go on serving.
+    ///
+    /// # Errors
+    /// It is of a newer format, or damaged.
+    pub(crate) fn check_readable(log: &dyn QuorumLog) -> Result<(), Failure> {
+        log.standing_order().as_ref().map(Self::parse).transpose().map(drop)
+    }
+
+    /// The order in the log; `None` if there is none, or if it can't be read.
     pub(crate) fn of(log: &dyn QuorumLog) -> Option<Self> {
         Self::read(&log.standing_order()?)
     }
@@ -114,7 +126,14 @@ impl StoredOrder {
     }
 
     fn read(order: &StandingOrder) -> Option<Self> {
-        serde_json::from_str(order.as_str()).ok()
+        Self::parse(order).ok()
+    }
+
+    pub(crate) fn parse(order: &StandingOrder) -> Result<Self, Failure> {
+        FORMAT.parse_json(order.as_str().as_bytes()).map_err(|why| {
+            explain_store_error(why.at("the quorum's record of the takeover"))
+                .next(why.choose_step("run the same build of zk2kraft on all controllers, or roll back"))
+        })
     }
 }
 
@@ -190,6 +209,8 @@ mod tests {
             )
         );
         assert_eq!(StoredOrder::read(&kept), Some(standing));
+        let newer = StandingOrder::new(kept.as_str().replacen('{', r#"{"version":2,"#, 1)).unwrap();
+        assert!(StoredOrder::parse(&newer).unwrap_err().what().contains("was written by a newer zk2kraft: format 2"));
         let order = TakeoverRequest { without: (0..1_000).map(NodeId).collect(), ..TakeoverRequest::default() };
         assert_eq!(StoredOrder::new(order, &BTreeMap::new()).to_standing_order(), None);
     }

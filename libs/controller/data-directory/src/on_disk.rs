@@ -64,7 +64,8 @@ impl LogOnDisk {
         let mut damage = None;
         let mut epochs = Vec::new();
 
-        if list_segments(&dir).is_ok_and(|bases| !bases.is_empty()) {
+        let list = || list_segments(&dir).map_err(|error| explain_store_error(error.into()));
+        if dir.exists() && !list()?.is_empty() {
             for item in LogDump::open(&dir).map_err(explain_store_error)? {
                 let batch = match item.map_err(explain_store_error)? {
                     DumpItem::Batch(batch) => batch,

@@ -13,23 +13,24 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
-use diagnostics::{Failure, NextStep, OperatorAction};
+use control_protocol::explain_store_error;
+use diagnostics::{ExitStatus, Failure, NextStep, OperatorAction};
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::rollback::{RollbackKeeper, RollbackPlan, RollbackProgress, ZnodeBackup};
+use metadata_core::stored_format::FormatVersion;
 use serde::{Deserialize, Serialize};
 
 /// The name of the file that seals a data directory.
 pub const ROLLBACK_FILE: &str = "rollback.json";
 
 /// The version of the file. A file of another version seals the directory as well.
-const VERSION: u32 = 1;
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// A rollback of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollbackSeal {
-    version: u32,
     /// When it began, in milliseconds since 1970.
     pub begun_ms: i64,
     /// When it was done, in milliseconds since 1970; `None` while it may be unfinished.
@@ -97,13 +98,20 @@ impl RollbackSeal {
         match fs::read(&file) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
             Err(error) => Err(explain_unreadable_seal(&file, &error, |path| path.symlink_metadata().is_ok())),
-            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
-                Failure::damaged(format!("{} is damaged", file.display())).because(&error).next(
-                    "a rollback of this data directory was begun: roll back again after the file is restored, or use a new data \
-                     directory",
-                )
-            }),
+            Ok(bytes) => Self::parse(&bytes, file.display()).map(Some),
         }
+    }
+
+    /// Parses the content of the file that operators know as `name`.
+    ///
+    /// # Errors
+    /// It is damaged, or of a newer format.
+    pub fn parse(json: &[u8], name: impl std::fmt::Display) -> Result<Self, Failure> {
+        FORMAT.parse_json(json).map_err(|why| {
+            // The file only saves work: without it, a rollback finds out from the log and ZooKeeper what is left to do.
+            let step = "a rollback of this data directory was begun: move that file out of it, then roll back again";
+            explain_store_error(why.at(name)).next(why.choose_step(step))
+        })
     }
 
     /// Whether the rollback is known to be done.
@@ -141,7 +149,7 @@ impl RollbackSeal {
     }
 
     fn write(&self, data_dir: &Path) -> io::Result<()> {
-        write_private(&data_dir.join(ROLLBACK_FILE), &serde_json::to_string_pretty(self)?)
+        write_private(&data_dir.join(ROLLBACK_FILE), &serde_json::to_string_pretty(&FORMAT.stamp(self))?)
     }
 }
 
@@ -186,8 +194,10 @@ impl SealKeeper {
     }
 
     fn read_seal(&self) -> Result<Option<RollbackSeal>> {
-        RollbackSeal::read(&self.data_dir)
-            .map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))
+        RollbackSeal::read(&self.data_dir).map_err(|failure| {
+            let kind = if failure.exit() == ExitStatus::Damaged { ErrorKind::Corrupt } else { ErrorKind::Unavailable };
+            Error::not_applied(kind, format!("{failure:#}"))
+        })
     }
 
     fn write(&self, seal: &RollbackSeal) -> Result<()> {
@@ -223,7 +233,6 @@ impl SealKeeper {
     /// The present seal, or else a new one that begins in `start_state`.
     fn read_or_new_seal(&self, start_state: &str) -> Result<RollbackSeal> {
         let fresh = || RollbackSeal {
-            version: VERSION,
             begun_ms: TimestampMs::from(SystemTime::now()).0,
             done_ms: None,
             start_state: start_state.to_owned(),
@@ -269,7 +278,6 @@ impl RollbackKeeper for SealKeeper {
 
 #[cfg(test)]
 mod tests {
-    use diagnostics::ExitStatus;
     use metadata_core::id::{ZkControllerEpoch, ZkVersion};
     use metadata_core::rollback::{PartitionSurvey, RaisedEpoch, RollbackStartState};
 
@@ -355,13 +363,24 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_damaged_seal_seals_too() {
+    #[tokio::test]
+    async fn a_damaged_or_newer_seal_seals_too_and_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(ROLLBACK_FILE), "{\"version\":1,").unwrap();
-        let refused = RollbackSeal::check(dir.path(), false).unwrap_err();
-        assert_eq!(refused.exit(), ExitStatus::Damaged);
-        assert!(!refused.remedies().is_empty());
+        let file = dir.path().join(ROLLBACK_FILE);
+        let keeper = SealKeeper::new(dir.path(), [NodeId(3000)].into());
+        keeper.begin(&plan(b"{}")).await.unwrap();
+        let newer = fs::read_to_string(&file).unwrap().replacen("\"version\": 1", "\"version\": 2", 1);
+        for (text, exit, what) in [
+            ("{\"version\":1,", ExitStatus::Damaged, "rollback.json is damaged"),
+            (&newer, ExitStatus::Failed, "rollback.json was written by a newer zk2kraft: format 2"),
+        ] {
+            fs::write(&file, text).unwrap();
+            let refused = RollbackSeal::check(dir.path(), true).unwrap_err();
+            assert_eq!((refused.exit(), refused.remedies().len()), (exit, 1));
+            assert!(refused.what().contains(what), "{refused}");
+            assert!(keeper.begin(&plan(b"{}")).await.unwrap_err().to_string().contains(what));
+            assert_eq!(fs::read_to_string(&file).unwrap(), text);
+        }
     }
 
     #[test]

@@ -74,9 +74,13 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
         return explain_store_error(error).while_doing("the controller can't start").next(step);
     }
 
-    let is_corrupt = error.kind() == ErrorKind::Corrupt;
+    let kind = error.kind();
     let failure = explain_store_error(error).while_doing(format!("can't open the data directory {}", path.display()));
-    if !is_corrupt {
+    // A newer build has written it, and the error says what to do.
+    if kind == ErrorKind::Unsupported {
+        return failure;
+    }
+    if kind != ErrorKind::Corrupt {
         return failure.next("check that this is the right directory, and the right file for it");
     }
 

@@ -50,6 +50,7 @@ impl Controller {
         let is_running =
             status.state == DriverState::DualWrite || image.zk_migration_state() == ZkMigrationState::PostMigration;
         if is_forward && !self.is_proved() {
+            StoredOrder::check_readable(&*self.log)?;
             return Err(not_yet("the brokers have not shown that they work with the new controllers")
                 .whys(self.list_unserved_brokers(&left_out).iter().map(ToString::to_string))
                 .next_by(

@@ -280,6 +280,7 @@ impl Controller {
             warnings.extend(settings.objections());
         }
         warnings.extend(self.list_restart_blockers().iter().map(ToString::to_string));
+        warnings.extend(self.describe_unreadable_data());
 
         if self.log.quorum().leader == Some(self.data_dir.node_id) {
             let blocker = self.handle.deleted_topics().find_creation_blocker();
@@ -288,6 +289,17 @@ impl Controller {
                 warnings
                     .push(format!("can't give the controller role back to the brokers; retrying: {}", why.join("; ")));
             }
+        }
+        warnings
+    }
+
+    /// What this controller has stored and can't read. None of it is needed to serve the brokers.
+    fn describe_unreadable_data(&self) -> Vec<String> {
+        let in_quorum = [self.ledger.read().err(), StoredOrder::check_readable(&*self.log).err()];
+        let mut warnings = Vec::from_iter(in_quorum.into_iter().flatten().map(|failure| format!("{failure:#}")));
+        warnings.extend(self.client_requests.describe_unreadable_file());
+        if let Some(observers) = &self.observers {
+            warnings.extend(observers.restarts.describe_unreadable_files());
         }
         warnings
     }

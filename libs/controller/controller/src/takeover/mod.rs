@@ -137,7 +137,8 @@ impl TakeoverContext {
             // effect when one of them is elected.
             let is_trial_proved = last.as_ref().is_some_and(|progress| progress.proved_at.is_some());
             let is_unproved = standing.as_ref().is_some_and(|standing| !standing.proved) && !is_trial_proved;
-            self.rollback_context.turns.deletions_paused.send_replace(is_unproved);
+            let is_unreadable = !is_finalized && StoredOrder::check_readable(&*self.log).is_err();
+            self.rollback_context.turns.deletions_paused.send_replace(is_unproved || is_unreadable);
 
             let Some(epoch) = epoch else {
                 self.forget_order(&mut last).await;

@@ -12,14 +12,20 @@ use kafka_config::private_file::write_private;
 use kafka_log::FoundQuorumState;
 use kafka_log::layout::{CACHE_DIR, RAFT_DIR};
 use metadata_core::id::{KRaftLeaderEpoch, Position};
+use metadata_core::stored_format::FormatVersion;
 use serde::{Deserialize, Serialize};
 
 use crate::data_dir::{AUDIT_FILE, DirectoryHold};
 use crate::on_disk::LogOnDisk;
-use crate::set_aside::{is_handed_over, set_aside_dir};
+use crate::set_aside::{SET_ASIDE_DIR, is_handed_over, set_aside_dir};
 
 /// The file that holds the `HandOverRecord`.
 const RECORD_FILE: &str = "hand-over.json";
+const FORMAT: FormatVersion = FormatVersion(1);
+
+/// The next step for a directory that is Kafka's, and whose record is damaged or lost.
+const COPY_RECORD: &str =
+    "copy that file from another controller's directory; Kafka's controller does not need it, and can be started here";
 
 /// The state of the log when it was handed over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,12 +58,21 @@ impl HandOverRecord {
         match fs::read(&path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
             Err(error) => Err(io_failure("read", &path)(error)),
-            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
-                Failure::damaged(format!("{} is damaged", path.display()))
-                    .because(&error)
-                    .next("this directory was handed over to Apache Kafka: start Kafka's controller on it")
-            }),
+            Ok(bytes) => Self::parse(&bytes, path.display(), is_handed_over(data_dir)).map(Some),
         }
+    }
+
+    /// Parses the content of the file that operators know as `name`. `is_kafkas` says whether its directory is handed
+    /// over now.
+    ///
+    /// # Errors
+    /// It is damaged, or of a newer format.
+    pub fn parse(json: &[u8], name: impl std::fmt::Display, is_kafkas: bool) -> Result<Self, Failure> {
+        let delete = "delete that file, and start the controller again. If it then exits because of a hand-over that you \
+                      have undone, take the directory back once more";
+        FORMAT.parse_json(json).map_err(|why| {
+            explain_store_error(why.at(name)).next(why.choose_step(if is_kafkas { COPY_RECORD } else { delete }))
+        })
     }
 
     /// Refuses to start one of our controllers in a directory that is Kafka's.
@@ -134,9 +149,13 @@ impl HandOverRecord {
     pub fn check_take_back(data_dir: &Path) -> Result<(), Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
         let path = data_dir.display();
-        let is_kafkas = is_handed_over(data_dir);
         let record = Self::read(data_dir)?;
-        if is_kafkas && let Some(record) = record {
+        if is_handed_over(data_dir) {
+            let record = record.ok_or_else(|| {
+                Failure::damaged(format!("{path} can't be taken back: it has lost {SET_ASIDE_DIR}/{RECORD_FILE}"))
+                    .why("only that file shows whether Apache Kafka has started on it")
+                    .next(COPY_RECORD)
+            })?;
             let current = Self::capture(data_dir)?;
             if current.end_offset != record.end_offset || current.epoch != record.epoch {
                 return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))
@@ -171,7 +190,7 @@ impl HandOverRecord {
         let folder = set_aside_dir(data_dir);
         fs::create_dir_all(&folder).map_err(io_failure("make", &folder))?;
         let path = folder.join(RECORD_FILE);
-        let text = serde_json::to_string_pretty(self).unwrap_or_default();
+        let text = serde_json::to_string_pretty(&FORMAT.stamp(self)).unwrap_or_default();
         write_private(&path, &text).map_err(io_failure("write", &path))
     }
 }
@@ -248,6 +267,30 @@ mod tests {
         assert!(HandOverRecord::read(&dir).unwrap().unwrap().taken_back);
         HandOverRecord::forget(&dir).unwrap();
         assert_eq!(HandOverRecord::read(&dir).unwrap(), None);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_directory_whose_record_cannot_be_read_stays_kafkas() {
+        let outer = tempfile::tempdir().unwrap();
+        let dir = outer.path().join("d");
+        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        open(&dir).await.unwrap().shutdown().await.unwrap();
+        HandOverRecord::hand_over(&dir).unwrap();
+        let file = set_aside_dir(&dir).join(RECORD_FILE);
+        let intact = fs::read_to_string(&file).unwrap();
+        let newer = intact.replace("\"version\": 1", "\"version\": 2");
+        for (text, what) in [("{", "is damaged"), (&newer, "was written by a newer zk2kraft")] {
+            fs::write(&file, text).unwrap();
+            assert!(HandOverRecord::take_back(&dir).unwrap_err().what().contains(what), "{text}");
+            assert!(HandOverRecord::hand_over(&dir).unwrap_err().what().contains(what), "{text}");
+            assert_eq!(fs::read_to_string(&file).unwrap(), text);
+        }
+        fs::remove_file(&file).unwrap();
+        assert!(HandOverRecord::take_back(&dir).unwrap_err().what().contains("it has lost"));
+        assert!(is_handed_over(&dir));
+
+        fs::write(&file, intact).unwrap();
+        assert!(HandOverRecord::take_back(&dir).unwrap());
     }
 
     #[tokio::test(flavor = "multi_thread")]

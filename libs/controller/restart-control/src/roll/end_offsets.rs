@@ -12,9 +12,13 @@ use control_protocol::roll::{LostOffsets, MessageState, PartitionSample};
 use kafka_wire::client::PartitionName;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
+use metadata_core::stored_format::UnreadableData;
 
 /// The leader epochs of some partitions, to ask their leader about.
 pub(super) type LeaderEpochs = BTreeMap<PartitionName, LeaderEpoch>;
+
+/// A partition as it is stored: the topic's id, the partition's number, an epoch, and that epoch's end offset.
+pub type EndOffsetRow = (String, i32, i32, i64);
 
 /// The partitions with a single in-sync replica, by that broker, each with its present epoch.
 pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpochs> {
@@ -66,20 +70,19 @@ impl EndOffsets {
         epochs
     }
 
-    /// As JSON: for each partition the topic's id, the number, the epoch and the end offset.
-    pub(super) fn to_json(&self) -> serde_json::Result<Vec<u8>> {
-        let rows = self.0.iter().map(|(key, (epoch, end))| (key.topic_id.to_string(), key.partition.0, epoch.0, end));
-        serde_json::to_vec(&rows.collect::<Vec<_>>())
+    /// As it is stored.
+    pub(super) fn to_rows(&self) -> Vec<EndOffsetRow> {
+        self.0.iter().map(|(key, (epoch, end))| (key.topic_id.to_string(), key.partition.0, epoch.0, *end)).collect()
     }
 
-    /// The reverse of [`Self::to_json`]; `None` for anything else.
-    pub(super) fn from_json(json: &[u8]) -> Option<Self> {
-        let rows: Vec<(String, i32, i32, i64)> = serde_json::from_slice(json).ok()?;
-        let entries = rows.into_iter().map(|(topic_id, partition, epoch, end)| {
-            let key = TopicPartition { topic_id: TopicId(topic_id.parse().ok()?), partition: PartitionId(partition) };
-            Some((key, (LeaderEpoch(epoch), end)))
-        });
-        entries.collect::<Option<_>>().map(Self)
+    /// The reverse of [`Self::to_rows`].
+    pub(super) fn from_rows(rows: Vec<EndOffsetRow>) -> Result<Self, UnreadableData> {
+        let mut ends = BTreeMap::new();
+        for (topic_id, partition, epoch, end) in rows {
+            let topic_id = TopicId(topic_id.parse().map_err(UnreadableData::damaged)?);
+            ends.insert(TopicPartition { topic_id, partition: PartitionId(partition) }, (LeaderEpoch(epoch), end));
+        }
+        Ok(Self(ends))
     }
 
     /// The partitions that still exist and were not empty: name, present leader, epoch and end offset from before.
@@ -152,7 +155,7 @@ mod tests {
         before.record(&cluster, &epochs, &ends(&[(0, 200), (1, 7)]));
         assert_eq!(before.still_empty(&cluster, epochs.clone()), LeaderEpochs::new());
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
-        assert_eq!(EndOffsets::from_json(&before.to_json().unwrap()).as_ref(), Some(&before));
+        assert_eq!(EndOffsets::from_rows(before.to_rows()).as_ref(), Ok(&before));
         assert_eq!(before.epochs_by_leader(&cluster), [(ONE, epochs)].into());
         let lost = |partition: &str, first_inclusive, last_inclusive, unconfirmed| {
             let offsets = LostOffsets { partition: partition.to_owned(), first_inclusive, last_inclusive };

@@ -5,11 +5,15 @@ use std::sync::Arc;
 use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use metadata_core::id::KRaftLeaderEpoch;
+use metadata_core::stored_format::FormatVersion;
 use store_kraft::{QuorumLog, StandingOrder};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::{PermitRenewals, RollLedger};
+
+/// Version 1 does not write its number, because the ledger has no bytes to spare.
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// One controller's access to the ledger.
 pub struct LedgerKeeper {
@@ -47,14 +51,10 @@ impl LedgerKeeper {
     /// The direction, and the permits that are open.
     ///
     /// # Errors
-    /// Another version has written the ledger.
+    /// The ledger is of a newer format, or damaged.
     pub fn read(&self) -> Result<RollLedger, Failure> {
         let Some(text) = self.log.ledger() else { return Ok(RollLedger::default()) };
-        let ledger: RollLedger = serde_json::from_str(text.as_str()).map_err(|error| {
-            Failure::failed("the permits for restarts can't be read")
-                .because(&error)
-                .next("run the same version on all controllers")
-        })?;
+        let ledger = RollLedger::parse(&text)?;
         Ok(self.with_renewals(|renewals| ledger.without_ended_permits(&self.log.image(), renewals, Instant::now())))
     }
 
@@ -97,6 +97,20 @@ impl LedgerGuard<'_> {
     }
 }
 
+impl RollLedger {
+    /// Parses the ledger as the quorum stores it.
+    ///
+    /// # Errors
+    /// It is of a newer format, or damaged.
+    pub fn parse(text: &StandingOrder) -> Result<Self, Failure> {
+        FORMAT.parse_json(text.as_str().as_bytes()).map_err(|why| {
+            // The log's checksums rule out a damaged disk, so some build must have written these bytes.
+            explain_store_error(why.at("the quorum's record of the permits for restarts"))
+                .next(why.choose_step("run the same build of zk2kraft on all controllers"))
+        })
+    }
+}
+
 /// Encodes the ledger as JSON; `None` if that is too long. The quorum stores only visible ASCII characters, so all
 /// others are escaped, such as a space in an operator's name.
 fn encode(ledger: &RollLedger) -> Option<StandingOrder> {
@@ -127,6 +141,12 @@ mod tests {
             valid_for: None,
         };
         ledger.grant(&request, false, &image([])).unwrap();
-        assert_eq!(serde_json::from_str::<RollLedger>(encode(&ledger).unwrap().as_str()).unwrap(), ledger);
+        assert_eq!(RollLedger::parse(&encode(&ledger).unwrap()).unwrap(), ledger);
+    }
+
+    #[test]
+    fn a_newer_ledger_is_refused_although_it_could_be_parsed() {
+        let newer = StandingOrder::new(r#"{"version":2,"direction":"forward","permits":[]}"#).unwrap();
+        assert!(RollLedger::parse(&newer).unwrap_err().what().contains("was written by a newer zk2kraft: format 2"));
     }
 }

@@ -17,6 +17,8 @@ mod schedule;
 pub mod testkit;
 
 pub(crate) use self::broker_run::BrokerRun;
+pub use self::end_offset_files::read_end_offset_file;
+pub use self::end_offsets::EndOffsetRow;
 pub use self::gate::{add_uncompared, check_request, check_retirement};
 pub use self::leadership::LeadershipKeeper;
 pub use self::ledger::{PermitRenewals, PermitRequest, RollLedger};

@@ -95,6 +95,11 @@ impl RestartTracker {
         }
     }
 
+    /// A warning for each file with end offsets that can't be read.
+    pub fn describe_unreadable_files(&self) -> Vec<String> {
+        self.end_offsets.describe_unreadable()
+    }
+
     fn is_going_back(&self) -> bool {
         self.ledger.read().is_ok_and(|ledger| ledger.direction() == RollDirection::Back)
     }
@@ -145,9 +150,10 @@ impl RestartTracker {
             schedules.retain(|run, _| running.contains(run));
 
             // It is too late to measure a broker that was already restarted. But if it has no entry, and is not the
-            // only in-sync replica of any partition, it gets an empty entry below.
+            // only in-sync replica of any partition, it gets an empty entry below, unless that would hide an unreadable one.
             let measured: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
-            running.retain(|(id, _)| !self.is_in_target_mode(&image, *id) || !measured.contains(id));
+            let had_entry = |id: &NodeId| measured.contains(id) || self.end_offsets.is_unreadable(*id);
+            running.retain(|(id, _)| !self.is_in_target_mode(&image, *id) || !had_entry(id));
             let mut epochs_by_broker = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
 
             for run @ (id, _) in running {
@@ -260,9 +266,11 @@ impl RestartTracker {
                 |id: &NodeId| !self.is_going_back() && self.is_in_target_mode(image, *id) && !known.contains_key(id);
             let mut unmeasured: BTreeSet<_> =
                 list_brokers_during_dual_write(image).into_iter().map(|(id, _)| id).filter(is_unknown).collect();
-            // A missing measurement matters only for a broker that is the only in-sync replica of some partition.
+            // A missing measurement matters only for a broker that is the only in-sync replica of some partition, or
+            // may have been according to a file that can't be read.
             if !unmeasured.is_empty() {
-                unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
+                let sole = sole_replicas(image);
+                unmeasured.retain(|id| sole.contains_key(id) || self.end_offsets.is_unreadable(*id));
             }
             (restarted.collect::<Vec<_>>(), unmeasured)
         };

@@ -12,12 +12,14 @@ use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
 use kafka_wire::server::{ListenerRefusal, Request, RequestCaller, Response};
 use metadata_core::id::TimestampMs;
+use metadata_core::stored_format::{FormatVersion, UnreadableData};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
 use super::{add_request, describe_client, kafka_4};
 
 const FILE: &str = "client-requests.json";
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// The least time between two writes, so that a flood of refusals does not keep the log's disk busy.
 const SAVE_PAUSE: Duration = Duration::from_secs(3);
@@ -30,23 +32,43 @@ pub(crate) struct ClientRequestCounter {
     changed: Notify,
     /// What the file holds. It is locked during a write, so that older counts never replace newer ones.
     saved: tokio::sync::Mutex<Option<ClientRequestCounts>>,
+    /// Why the file could not be read at the start. Nothing is saved until the operator has deleted it.
+    unreadable: parking_lot::Mutex<Option<UnreadableData>>,
 }
 
 impl ClientRequestCounter {
     /// Loads the counts from the file in `folder`, or starts from zero. The Raft log's folder is a good place for the
     /// file, because a rollback and a hand-over set that folder aside.
+    ///
+    /// A file that can't be read must not cost the cluster a controller, so it is only reported.
     pub(crate) fn load(folder: &Path, target: TargetRelease) -> Self {
         let path = folder.join(FILE);
-        let saved = match read_counts(&path) {
-            Ok(counts) => Some(counts),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "the counts of refused requests begin again from zero");
-                None
-            }
+        let (saved, unreadable) = match read_counts(&path) {
+            Ok(saved) => (saved, None),
+            Err(why) => (None, Some(why)),
         };
         let counts = saved.clone().unwrap_or_else(|| ClientRequestCounts { since: now_ms(), ..Default::default() });
-        Self { path, target, counts: counts.into(), changed: Notify::new(), saved: saved.into() }
+        let counter = Self {
+            path,
+            target,
+            counts: counts.into(),
+            changed: Notify::new(),
+            saved: saved.into(),
+            unreadable: unreadable.into(),
+        };
+        if let Some(warning) = counter.describe_unreadable_file() {
+            tracing::error!("{warning}");
+        }
+        counter
+    }
+
+    /// A warning if the file could not be read, and is still there.
+    pub(crate) fn describe_unreadable_file(&self) -> Option<String> {
+        let mut unreadable = self.unreadable.lock();
+        unreadable.take_if(|_| !self.path.exists());
+        let why = unreadable.as_ref()?;
+        let step = why.choose_step("delete that file, so that new counts are saved");
+        Some(format!("earlier refusals of clients are not counted, because {}; {step}", why.at(self.path.display())))
     }
 
     /// The present totals.
@@ -77,8 +99,14 @@ impl ClientRequestCounter {
         if saved.as_ref() == Some(&counts) {
             return true;
         }
+        if self.describe_unreadable_file().is_some() {
+            return false;
+        }
         let path = self.path.clone();
-        let writing = spawn_blocking(move || write_private(&path, serde_json::to_vec(&counts)?).map(|()| counts));
+        let writing = spawn_blocking(move || {
+            let json = serde_json::to_vec(&FORMAT.stamp(&counts))?;
+            write_private(&path, json).map(|()| counts)
+        });
         match writing.await.unwrap_or_else(|error| Err(io::Error::other(error))) {
             Ok(counts) => {
                 *saved = Some(counts);
@@ -122,8 +150,8 @@ impl AnswerObserver for ClientRequestCounter {
     }
 }
 
-fn read_counts(path: &Path) -> io::Result<ClientRequestCounts> {
-    Ok(serde_json::from_slice(&fs::read(path)?)?)
+fn read_counts(path: &Path) -> Result<Option<ClientRequestCounts>, UnreadableData> {
+    FORMAT.parse_json_file(fs::read(path))
 }
 
 fn now_ms() -> i64 {
@@ -181,16 +209,29 @@ mod on_files {
         let saving = tokio::spawn(Arc::clone(&counter).keep_saved());
         for _ in 0..2 {
             tokio::time::sleep(SAVE_PAUSE * 2).await;
-            assert_eq!(read_counts(&counter.path).unwrap(), counter.read());
+            assert_eq!(read_counts(&counter.path).unwrap(), Some(counter.read()));
             create_topics(&counter);
         }
         saving.abort();
     }
 
-    #[test]
-    fn after_a_damaged_file_counting_begins_again_and_says_so() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(FILE), r#"{"since": 5, "refused": {"#).unwrap();
-        assert!(ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4).read().since > 5);
+    #[tokio::test]
+    async fn a_file_that_cannot_be_read_is_named_and_stays_until_it_is_deleted() {
+        let newer = r#"{"version":2,"since":5,"refused":{},"refused_by_kafka_4":{}}"#;
+        for (text, what) in [(r#"{"since": 5, "refused": {"#, "is damaged"), (newer, "was written by a newer")] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join(FILE);
+            fs::write(&path, text).unwrap();
+            let counter = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4);
+            create_topics(&counter);
+            assert!(!counter.save().await && counter.read().since > 5);
+            assert_eq!(fs::read_to_string(&path).unwrap(), text);
+            assert!(counter.describe_unreadable_file().unwrap().contains(&format!("{FILE} {what}")), "{text}");
+
+            fs::remove_file(&path).unwrap();
+            assert!(counter.save().await);
+            assert_eq!(counter.describe_unreadable_file(), None);
+            assert_eq!(read_counts(&path), Ok(Some(counter.read())));
+        }
     }
 }
