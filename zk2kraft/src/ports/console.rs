@@ -1,5 +1,8 @@
 //! The terminal and the working directory.
 
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::Path;
 use std::time::SystemTime;
 
 use async_trait::async_trait;
@@ -15,6 +18,22 @@ const REPORT: &str = "report.html";
 
 /// The folder with the records about the clients.
 const CLIENTS: &str = "clients";
+
+/// Refuses a folder with a record that this user can't open, for example because root has written it. It would count as
+/// missing, and be replaced.
+fn check_readable(folder: &Path) -> Result<(), Failure> {
+    for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if path.extension().is_some_and(|extension| extension == "json")
+            && let Err(error) = File::open(&path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(Failure::failed(format!("{} in your folder can't be read", path.display()))
+                .because(&error)
+                .next("give it to the user who runs zk2kraft, then run the same command again"));
+        }
+    }
+    Ok(())
+}
 
 #[async_trait(?Send)]
 impl OperatorConsole for MachinePorts<'_> {
@@ -59,6 +78,7 @@ impl OperatorConsole for MachinePorts<'_> {
     }
 
     fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
+        check_readable(Path::new(CLIENTS))?;
         self.setup.folder.write_nested(&format!("{CLIENTS}/{name}"), json)
     }
 

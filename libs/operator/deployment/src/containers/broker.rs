@@ -169,11 +169,15 @@ impl ContainerBroker {
         let status = output.text("status");
         let read_id =
             |field| status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
+        let (Some(user), Some(group)) = (read_id("Uid:"), read_id("Gid:")) else {
+            return Err(Failure::failed(format!("the user of the broker's process in {name} can't be read"))
+                .next("wait until that broker has started, then run the same command again"));
+        };
         Ok(Self {
             process: parse_process(&output).with_absolute_paths(),
             id: meta.node_id,
             cluster: meta.cluster_id,
-            owner: ["Uid:", "Gid:"].map(|field| read_id(field).unwrap_or_default()),
+            owner: [user, group],
             host_name: output.text("name"),
             addresses: output
                 .text("addresses")
@@ -207,7 +211,7 @@ impl ContainerBroker {
     pub(crate) async fn read_log_files(&self) -> Result<LogFiles, Failure> {
         let dirs = self.found.list_log_dirs();
         let output = self.call("read the files that a switch changes", LogFiles::read(&dirs)).await?;
-        Ok(LogFiles::parse(&output, &dirs))
+        LogFiles::parse(&output, &dirs)
     }
 
     /// Carries out these steps in its container. The broker may keep running, because Kafka reads `meta.properties`

@@ -24,7 +24,7 @@ describe_old_process() (
 
 read_old_process() {
     report=$(describe_old_process)
-    [ -z "$report" ] || echo "$report" | emit old-process
+    if [ -n "$report" ] || [ -f "$copies/process" ]; then echo "$report" | emit old-process; fi
 }
 
 # Prints the value $1 in the report that its switch has kept.

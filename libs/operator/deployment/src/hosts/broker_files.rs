@@ -62,11 +62,11 @@ impl LogFiles {
         reading
     }
 
-    pub(crate) fn parse(output: &ScriptOutput, dirs: &[PathBuf]) -> Self {
+    pub(crate) fn parse(output: &ScriptOutput, dirs: &[PathBuf]) -> Result<Self, Failure> {
         let mut files = Self::default();
         for (number, dir) in dirs.iter().enumerate() {
             let locate = |name: &str| dir.join(name).display().to_string();
-            files.meta_properties.extend(parse_file(output, &format!("meta-{number}"), locate("meta.properties")));
+            files.meta_properties.extend(parse_file(output, &format!("meta-{number}"), locate("meta.properties"))?);
             for line in output.text(&format!("strays-{number}")).lines() {
                 match line.split_once(' ') {
                     Some(("own", name)) if !name.contains('/') => files.proof_strays.push(locate(name)),
@@ -75,7 +75,7 @@ impl LogFiles {
                 }
             }
         }
-        files
+        Ok(files)
     }
 
     /// Removes the stray replicas of the controllers' test topics. A broker that was down when such a topic was deleted
@@ -116,23 +116,30 @@ impl LogFiles {
     }
 }
 
-/// Reads what `describe_file` has reported.
-fn parse_file(output: &ScriptOutput, name: &str, path: String) -> Option<FoundFile> {
-    let bytes = output.bytes(name)?.to_vec();
-    let report = output.text(&format!("{name}-rights"));
+/// Reads what `describe_file` has reported; `None` if there is no such file.
+fn parse_file(output: &ScriptOutput, name: &str, path: String) -> Result<Option<FoundFile>, Failure> {
+    let Some(bytes) = output.bytes(name) else { return Ok(None) };
+    let rights = parse_rights(&output.text(&format!("{name}-rights")), &path).ok_or_else(|| {
+        Failure::failed(format!("the owner and the permissions of {path} can't be read"))
+            .next("check that `stat` shows them on that machine, then run the same command again")
+    })?;
+    let has_access_list = output.has(&format!("{name}-access-list"));
+    Ok(Some(FoundFile { path, rights, has_access_list, bytes: bytes.to_vec() }))
+}
+
+fn parse_rights(report: &str, path: &str) -> Option<FileRights> {
     let [mode, user, user_id, group, group_id] = *Vec::from_iter(report.split(':')) else { return None };
 
     // Drop the execute bits: a configuration file never needs them, even if the existing file has them.
     let mode = u32::from_str_radix(mode, 8).ok()? & 0o666;
     // `stat` prints UNKNOWN for a user or group that has no name.
     let name_or_id = |name: &str, id: &str| Some(if name == "UNKNOWN" { id } else { name }.to_owned());
-    let rights = FileRights {
+    Some(FileRights {
         owner: name_or_id(user, user_id),
         group: name_or_id(group, group_id),
         mode: format!("{mode:03o}"),
-        model: Some(path.clone()),
-    };
-    Some(FoundFile { path, rights, has_access_list: output.has(&format!("{name}-access-list")), bytes })
+        model: Some(path.to_owned()),
+    })
 }
 
 impl BrokerHost<'_> {
@@ -143,16 +150,16 @@ impl BrokerHost<'_> {
         let config_path = output.text("own-path");
         Ok(BrokerFiles {
             user: output.text("broker-user"),
-            config: parse_file(&output, "own", config_path.clone()),
-            original: parse_file(&output, "original", format!("{config_path}.before-migration")),
-            environment: parse_file(&output, "environment", output.text("environment-path")),
+            config: parse_file(&output, "own", config_path.clone())?,
+            original: parse_file(&output, "original", format!("{config_path}.before-migration"))?,
+            environment: parse_file(&output, "environment", output.text("environment-path"))?,
             config_path,
             is_environment_edited: output.has("environment-edited"),
             is_starter_edited: output.has("starter-edited"),
             has_kraft_file: output.has("kraft-config"),
             has_agent: output.has("agent"),
             old_process: output.bytes("old-process").map(<[u8]>::to_vec),
-            logs: LogFiles::parse(&output, &dirs),
+            logs: LogFiles::parse(&output, &dirs)?,
             metadata_log: self.metadata_log().display().to_string(),
         })
     }

@@ -2,7 +2,7 @@
 
 use diagnostics::{Code, Failure};
 use kafka_config::BrokerConfig;
-use launch::{DROP_IN, ENVIRONMENT_FILE, LAUNCHER, list_losses, redact_output};
+use launch::{DROP_IN, ENVIRONMENT_FILE, JavaProcess, LAUNCHER, list_losses, redact_output};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
@@ -12,7 +12,7 @@ use rollout::port::{BrokerState, UnusedFile};
 
 use super::broker::FUNCTIONS;
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
-use crate::process_report::parse_process;
+use crate::process_report::{parse_old_process, parse_process};
 use crate::setup::{FILE_NAME, MigrationFile};
 
 /// The path of the "starter", the file that makes a broker start with the new release: the drop-in for its service, or
@@ -159,7 +159,14 @@ impl<'a> BrokerPlace<'a> {
 
         let ignored_change = self.find_ignored_change(&output, &file, unused_file.as_ref()).await;
 
-        let old_process = parse_process(&output.nested("old-process").unwrap_or_default());
+        // A report that can't be read is a fault of the service, so that the state is still known to a rollback.
+        let copies = locate(&locate_copies(self.file, self.id));
+        let (old_process, report_fault) =
+            match output.bytes("old-process").map(|report| parse_old_process(report, &copies)) {
+                Some(Ok(process)) => (process, None),
+                Some(Err(failure)) => (JavaProcess::default(), Some(failure)),
+                None => (JavaProcess::default(), None),
+            };
         let new_process = parse_process(&output.nested("activity").unwrap_or_default());
         let must_compare_launches =
             !new_process.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
@@ -171,13 +178,15 @@ impl<'a> BrokerPlace<'a> {
         } else {
             Vec::new()
         };
-        let journal = redact_output(&output.text("journal"), &old_process);
+        // Without the old process, it is not known which words of the journal are passwords.
+        let journal =
+            if report_fault.is_none() { redact_output(&output.text("journal"), &old_process) } else { String::new() };
 
         Ok(BrokerState {
             location,
             file,
             unused_file,
-            copies: locate(&locate_copies(self.file, self.id)),
+            copies,
             losses,
             zookeeper_file: read("zookeeper-file"),
             kraft_file: read("kraft-file"),
@@ -187,7 +196,7 @@ impl<'a> BrokerPlace<'a> {
             is_switching: output.has("switching"),
             has_failed: output.has("failed"),
             journal: if journal.is_empty() { None } else { Some(journal) },
-            service_fault,
+            service_fault: service_fault.or(report_fault),
             ignored_change,
         })
     }

@@ -42,3 +42,4 @@ pub use self::launch::{describe_first_restart, describe_settings_changes};
 pub(crate) use self::tried_brokers::TriedBrokers;
 pub(crate) use self::units::kafka_service;
 pub use self::units::locate_kafka_unit;
+pub use crate::process_report::parse_old_process;

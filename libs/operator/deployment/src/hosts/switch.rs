@@ -9,7 +9,7 @@ use rollout::broker_file::ConfigFile;
 use rollout::port::{SwitchOrder, SwitchTarget};
 
 use super::broker_files::BrokerFiles;
-use super::broker_place::begin_script;
+use super::broker_place::{begin_script, locate_copies};
 use super::switch_plan::{
     SwitchPlanner, SwitchSteps, name_agent_option, plan_agent_removal, plan_copy_removal, render_agent_line,
 };
@@ -17,6 +17,7 @@ use super::{BrokerHost, BrokerPlace};
 use crate::agent::AGENT_JAR;
 use crate::change::{BrokerRestart, MachineChange, MachineStep};
 use crate::machine::{checksum, encode};
+use crate::process_report::parse_old_process;
 use crate::setup::CommandPlaceholders;
 
 /// The clean-up on a broker's machine at the end of the migration.
@@ -57,12 +58,18 @@ impl BrokerHost<'_> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);
 
+        let copies = format!("{}:{}", self.host(), locate_copies(self.file, self.id));
+        let read_old_process =
+            || found.old_process.as_deref().map(|report| parse_old_process(report, &copies)).transpose();
+
         let mut checks = Vec::new();
         let mut check_after_stop = None;
         let steps = match &order.target {
             SwitchTarget::MigrationMode => planner.plan_migration_mode(order),
             SwitchTarget::PlainMode => planner.plan_plain_mode(order),
             SwitchTarget::KraftMode { with_agent, replicas_to_check } => {
+                // The new launch is derived from the report, and the switch saves it.
+                read_old_process()?;
                 if !order.writes_file() {
                     checks.push(shell_command!("require_way_back"));
                 }
@@ -74,7 +81,7 @@ impl BrokerHost<'_> {
                 self.plan_kraft_mode(&planner, order, *with_agent).await?
             }
             SwitchTarget::ZooKeeperMode => {
-                let old = self.read_old_process().await?;
+                let old = read_old_process()?;
                 let has_our_launch = self.unit.is_some() || self.file.commands.uses_launcher();
                 let must_try_old_launch = self.is_running() && has_our_launch;
                 if let Some(old) = &old

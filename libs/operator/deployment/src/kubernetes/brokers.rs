@@ -159,8 +159,10 @@ impl<'a> BrokerPods<'a> {
             secret.set(JAR, AGENT_JAR);
         }
 
+        // The operator's present template replaces the saved one, unless that can't be read.
+        secret.read_old_template()?;
         secret.set(OLD_TEMPLATE, snapshot.find_own_template()?.to_string());
-        if secret.read(OLD_STRATEGY).is_none() {
+        if secret.read_old_strategy()?.is_none() {
             secret.set(OLD_STRATEGY, snapshot.set["spec"]["updateStrategy"].to_string());
         }
         self.section.kubectl().write(&secret.0).await?;
@@ -348,7 +350,7 @@ impl BrokerServers for BrokerPods<'_> {
         }
 
         let strategy =
-            snapshot.secret.read_json(OLD_STRATEGY).unwrap_or_else(|| snapshot.set["spec"]["updateStrategy"].clone());
+            snapshot.secret.read_old_strategy()?.unwrap_or_else(|| snapshot.set["spec"]["updateStrategy"].clone());
         self.write_set(&snapshot, snapshot.find_own_template()?, strategy).await?;
         self.section
             .kubectl()

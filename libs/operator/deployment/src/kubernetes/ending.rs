@@ -36,14 +36,22 @@ const POD_FILE_EXTENSIONS: [&str; 4] = ["properties", "zookeeper", "sh", "source
 
 impl BrokerPods<'_> {
     async fn read_pod_settings(&self, snapshot: &SetSnapshot<'_>, pod: String) -> Result<PodSettings, Failure> {
-        let read = |ending: &str| snapshot.secret.read(&format!("{pod}.{ending}")).unwrap_or_default();
+        let read = |ending: &str| snapshot.secret.read(&format!("{pod}.{ending}"));
+        let require = |ending: &str| {
+            read(ending).ok_or_else(|| {
+                Failure::damaged(format!("the Secret {} has lost {pod}.{ending}", self.section.name_secret())).next(format!(
+                    "put it back before that pod restarts: take the file of the same kind of another pod, with the values of {pod}"
+                ))
+            })
+        };
+        let script = require("sh")?;
+        let mut settings = Properties::from_latin1(&require("properties")?)?;
         let broker = ContainerBroker::read(self.section.reach_pod(&pod)?).await?;
-        let mut settings = Properties::from_latin1(&read("properties"))?;
         for (key, value) in broker.found.process.iter().flat_map(|process| &process.overrides) {
             settings.set(key, value);
         }
 
-        let source = String::from_utf8_lossy(&read("source")).into_owned();
+        let source = String::from_utf8_lossy(&read("source").unwrap_or_default()).into_owned();
         let output = broker
             .call("find where the broker's secrets come from", shell_command!("read_chart_sources {}", source))
             .await?;
@@ -57,7 +65,7 @@ impl BrokerPods<'_> {
 
         let chart_file =
             output.bytes("source").and_then(|bytes| Properties::from_latin1(bytes).ok()).map(|file| (source, file));
-        let exports = remove_temporary_lines(&String::from_utf8_lossy(&read("sh")));
+        let exports = remove_temporary_lines(&String::from_utf8_lossy(&script));
         let mut found = PodSettings { pod, settings, exports, hosts, variables, chart_file };
         found.remove_service_links();
         Ok(found)
@@ -120,7 +128,7 @@ impl BrokerPods<'_> {
         let _turn = self.writing.lock().await;
         let snapshot = self.take_snapshot().await?;
         let mut secret = snapshot.secret.clone();
-        let Some(strategy) = secret.read_json(OLD_STRATEGY) else { return Ok(()) };
+        let Some(strategy) = secret.read_old_strategy()? else { return Ok(()) };
         self.write_set(&snapshot, snapshot.template().clone(), strategy).await?;
 
         let mut removed = vec![OLD_STRATEGY.to_owned(), OLD_TEMPLATE.to_owned(), JAR.to_owned()];
@@ -145,14 +153,19 @@ impl BrokerPods<'_> {
 
     /// Why no broker would start with the file in the ConfigMap. A value that is filled in at the start can't be judged.
     pub(super) fn judge_shared_file(&self, file: &ConfigFile) -> Option<Failure> {
-        let mut settings = file.parse().unwrap_or_default();
+        let (mut settings, syntax_error) = match file.parse() {
+            Ok(settings) => (settings, None),
+            Err(error) => (Properties::new(), Some(error.to_string())),
+        };
         let with_placeholders =
             Vec::from_iter(settings.iter().filter(|(_, value)| value.contains("@{")).map(|(key, _)| key.to_owned()));
         for key in with_placeholders {
             settings.set(&key, "${filled:later}");
         }
 
-        let why = if file.is_for_kraft_mode() {
+        let why = if let Some(error) = syntax_error {
+            error
+        } else if file.is_for_kraft_mode() {
             find_refusals(&settings).into_iter().next()?
         } else {
             "it has no process.roles".to_owned()
@@ -176,7 +189,7 @@ impl BrokerPods<'_> {
         let kubectl = self.section.kubectl();
         let folder = &self.setup.folder;
         let mut set = remove_server_fields(&snapshot.set);
-        if let Some(strategy) = snapshot.secret.read_json(OLD_STRATEGY) {
+        if let Some(strategy) = snapshot.secret.read_old_strategy()? {
             set["spec"]["updateStrategy"] = strategy;
         }
         folder.write_nested(BROKERS_MANIFEST, kubectl.render(&[set]).await?.as_bytes())?;

@@ -3,7 +3,9 @@
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
+use metadata_core::stored_format::FormatVersion;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -15,6 +17,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(330);
 
 /// How long a pod may take to start. It is looked at once a second.
 const POD_START_SECONDS_MAX: u32 = 300;
+
+/// The version of what we keep in an object, and the annotation for it, which version 1 leaves out.
+const FORMAT: FormatVersion = FormatVersion(1);
+const FORMAT_ANNOTATION: &str = "zk2kraft/format";
+
+fn check_format(object: &Value) -> Result<(), Failure> {
+    let Some(version) = object["metadata"]["annotations"][FORMAT_ANNOTATION].as_str() else { return Ok(()) };
+    FORMAT.check_text(version).map_err(|why| {
+        let name = format!("the {} {}", text(&object["kind"]), text(&object["metadata"]["name"]));
+        explain_store_error(why.at(name)).next(why.choose_step(format!("remove its annotation {FORMAT_ANNOTATION}")))
+    })
+}
 
 /// Runs `kubectl` for one namespace of one cluster.
 #[derive(Debug, Clone, Copy)]
@@ -87,9 +101,13 @@ impl Kubectl<'_> {
         Ok(objects.into_iter().flat_map(unpack).collect())
     }
 
-    /// Reads the objects with these names. One that does not exist is left out.
+    /// Reads the objects with these names. One that does not exist is left out, and one of a newer format is refused.
     pub(super) async fn get(&self, names: &[&str]) -> Result<Vec<Value>, Failure> {
-        self.read(&[&["get", "--ignore-not-found"], names].concat(), b"").await
+        let objects = self.read(&[&["get", "--ignore-not-found"], names].concat(), b"").await?;
+        for object in &objects {
+            check_format(object)?;
+        }
+        Ok(objects)
     }
 
     /// Replaces an object that was read from the API server, or creates a new one. Fails if the object has changed
@@ -184,4 +202,20 @@ fn read_output(arguments: &[&str], output: &Output) -> Result<String, Failure> {
 pub(super) fn is_stuck(state: &Value) -> bool {
     ["CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError"]
         .contains(&text(&state["waiting"]["reason"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_object_of_a_newer_format_is_refused_by_name() {
+        let secret = |annotations| json!({"kind": "Secret", "metadata": {"name": "k", "annotations": annotations}});
+        assert_eq!(check_format(&secret(Value::Null)), Ok(()));
+        assert_eq!(check_format(&secret(json!({FORMAT_ANNOTATION: "1"}))), Ok(()));
+        assert_eq!(
+            check_format(&secret(json!({FORMAT_ANNOTATION: "2"}))).unwrap_err().what(),
+            "the Secret k was written by a newer zk2kraft: format 2, and this build reads up to 1"
+        );
+    }
 }

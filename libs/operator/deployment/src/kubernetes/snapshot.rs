@@ -2,8 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use metadata_core::message_code::MessageCode;
+use metadata_core::stored_format::UnreadableData;
 use serde_json::{Value, json};
 
 use super::pod_line::{PodLaunch, PodLine};
@@ -22,8 +24,32 @@ impl FilesSecret {
         STANDARD.decode(self.0["data"][key].as_str()?).ok()
     }
 
-    pub(super) fn read_json(&self, key: &str) -> Option<Value> {
-        serde_json::from_slice(&self.read(key)?).ok()
+    /// The StatefulSet's template from before the migration, if it is saved.
+    pub(super) fn read_old_template(&self) -> Result<Option<Value>, Failure> {
+        self.read_saved_part(OLD_TEMPLATE, "template", |template| template["spec"]["containers"][0].is_object())
+    }
+
+    /// The StatefulSet's update strategy from before the migration, if it is saved.
+    pub(super) fn read_old_strategy(&self) -> Result<Option<Value>, Failure> {
+        self.read_saved_part(OLD_STRATEGY, "updateStrategy", Value::is_object)
+    }
+
+    /// Reads the copy of `spec.FIELD` under `key`.
+    fn read_saved_part(&self, key: &str, field: &str, has_shape: fn(&Value) -> bool) -> Result<Option<Value>, Failure> {
+        if self.0["data"].get(key).is_none() {
+            return Ok(None);
+        }
+        let reason = match serde_json::from_slice(&self.read(key).unwrap_or_default()) {
+            Ok(part) if has_shape(&part) => return Ok(Some(part)),
+            Ok(_) => format!("it is not the `{field}` of a StatefulSet"),
+            Err(error) => error.to_string(),
+        };
+        let name = text(&self.0["metadata"]["name"]);
+        let namespace = text(&self.0["metadata"]["namespace"]);
+        Err(explain_store_error(UnreadableData::Damaged(reason).at(format!("{key} in the Secret {name}"))).next(format!(
+            "write `spec.{field}` of your own manifest into a file, as JSON, and run `kubectl --namespace {namespace} patch \
+             secret {name} --patch \"data: {{{key}: $(base64 -w 0 FILE)}}\"`"
+        )))
     }
 
     pub(super) fn set(&mut self, key: &str, bytes: impl AsRef<[u8]>) {
@@ -97,11 +123,14 @@ impl<'a> SetSnapshot<'a> {
     /// The operator's own pod template: the current one if we have not changed it, and otherwise the one without our
     /// changes.
     pub(super) fn find_own_template(&self) -> Result<Value, Failure> {
-        match (self.section.classify(self.template()), self.secret.read_json(OLD_TEMPLATE)) {
-            (PodLaunch::Own, _) => Ok(self.template().clone()),
-            (PodLaunch::Kraft, Some(old)) => Ok(old),
-            (PodLaunch::Mixed, Some(old)) => Ok(self.section.remove_kraft_parts(self.template(), &old)),
-            (_, None) => {
+        let launch = self.section.classify(self.template());
+        if launch == PodLaunch::Own {
+            return Ok(self.template().clone());
+        }
+        match self.secret.read_old_template()? {
+            Some(old) if launch == PodLaunch::Mixed => Ok(self.section.remove_kraft_parts(self.template(), &old)),
+            Some(old) => Ok(old),
+            None => {
                 Err(Failure::failed(format!("the Secret {} has lost the old template", self.section.name_secret()))
                     .next("replace the StatefulSet with your own manifest, with `kubectl replace`"))
             }
@@ -198,5 +227,49 @@ impl<'a> SetSnapshot<'a> {
             }
         }
         pods
+    }
+}
+
+#[cfg(feature = "testkit")]
+impl crate::setup::MigrationFile {
+    /// Has `program` run in place of `kubectl`, with this context.
+    pub fn replace_kubectl(&mut self, program: &str, context: &str) {
+        if let Some(section) = &mut self.statefulset {
+            section.stand_in = Some(program.to_owned());
+            section.context = context.to_owned();
+        }
+    }
+}
+
+#[cfg(feature = "testkit")]
+impl super::BrokerPods<'_> {
+    /// The template and the update strategy that a rollback would give the StatefulSet.
+    ///
+    /// # Errors
+    /// They can't be read.
+    pub async fn read_way_back(&self) -> Result<(Value, Option<Value>), Failure> {
+        let snapshot = self.take_snapshot().await?;
+        Ok((snapshot.find_own_template()?, snapshot.secret.read_old_strategy()?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_saved_part_that_cannot_be_read_is_not_taken_for_missing() {
+        let mut secret = FilesSecret(json!({"metadata": {"name": "k-files", "namespace": "n"}}));
+        assert_eq!((secret.read_old_template(), secret.read_old_strategy()), (Ok(None), Ok(None)));
+        for damaged in ["", "{", "null", "[]"] {
+            secret.set(OLD_TEMPLATE, damaged);
+            secret.set(OLD_STRATEGY, damaged);
+            let failures = [secret.read_old_template().unwrap_err(), secret.read_old_strategy().unwrap_err()];
+            for (failure, key) in failures.iter().zip([OLD_TEMPLATE, OLD_STRATEGY]) {
+                assert!(failure.what().starts_with(&format!("{key} in the Secret k-files is damaged")), "{failure}");
+            }
+        }
+        secret.set(OLD_STRATEGY, r#"{"type":"OnDelete"}"#);
+        assert_eq!(secret.read_old_strategy(), Ok(Some(json!({"type": "OnDelete"}))));
     }
 }

@@ -79,13 +79,15 @@ impl SavedSetup {
         let has_lost_source = MigrationFile::parse(&text).is_ok_and(|file| has_source(&file));
         let text = replace_line(&text, "source", |line| format!("# {line}"));
 
-        let file = MigrationFile::parse(&text)
-            .ok()
-            .filter(|file| file.reach == reach && file.cluster == cluster && !has_source(file));
-        let file = file.ok_or_else(|| {
+        let refuse_copy = || {
             unusable(&format!("the copy of {FILE_NAME} can't be used"))
-                .next("use the version of zk2kraft that has begun the migration")
-        })?;
+                .next("use the build of zk2kraft that the controllers run, or a later one")
+                .next("if you do, correct the copies, which are called zk2kraft-ID.toml on the controllers' machines")
+        };
+        let file = MigrationFile::parse(&text).map_err(|error| refuse_copy().why(error.to_string()))?;
+        if file.reach != reach || file.cluster != cluster || has_source(&file) {
+            return Err(refuse_copy().why("it is for another cluster, or sets `reach` or `source` in an unusual way"));
+        }
         Ok(Some(Self { text, file, has_lost_source }))
     }
 
@@ -126,8 +128,11 @@ impl SavedSetup {
     pub fn list_orders(&self, secrets: &SavedSecrets) -> Vec<String> {
         let mut orders =
             Vec::from_iter(self.file.commands.list().map(|(key, command)| format!("commands.{key} = {command}")));
-        let lines =
-            secrets.files.get(SECRET_LINES).and_then(|bytes| Properties::from_latin1(bytes).ok()).unwrap_or_default();
+        let lines = secrets.files.get(SECRET_LINES).map(|bytes| Properties::from_latin1(bytes)).transpose();
+        if lines.is_err() {
+            orders.push(format!("secrets/{SECRET_LINES} can't be parsed, so it may name any file"));
+        }
+        let lines = lines.ok().flatten().unwrap_or_default();
         for (key, value) in self.file.settings() {
             orders.extend(list_local_paths(&value).map(|path| format!("{key} names {path}")));
         }

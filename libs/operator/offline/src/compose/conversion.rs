@@ -1,11 +1,12 @@
 //! Stops the brokers, converts their volumes, and afterwards compares the cluster with what it was before.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
+use control_protocol::explain_store_error;
 use controller::{ClusterInventory, read_client_security};
 use deployment::machine::ContainerTunnel;
 use diagnostics::{ExitStatus, Failure, failure_of_object};
@@ -15,6 +16,7 @@ use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::message_code::MessageCode;
+use metadata_core::stored_format::{FormatVersion, UnreadableData};
 use preflight::{ZooKeeperSource, read_channel_security};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -26,6 +28,7 @@ use super::{ComposeProject, ConversionRequest, FOLDER, WORK_FOLDER};
 /// The file in [`WORK_FOLDER`] with the logins at ZooKeeper and at the brokers.
 pub(super) const ZOOKEEPER_FILE: &str = "logins.properties";
 const SAVED_FILE: &str = "conversion.json";
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// How long the nodes may take to start.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
@@ -107,22 +110,40 @@ impl SavedConversion {
     /// Reads the conversion that was saved in the working directory.
     ///
     /// # Errors
-    /// There is none in this folder.
+    /// There is none in this folder, or it can't be read.
     pub fn require() -> Result<Self, Failure> {
-        let saved = fs::read(saved_file_path()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        saved.ok_or_else(|| {
+        Self::read(&saved_file_path())?.ok_or_else(|| {
             Failure::usage(format!("this folder has no {}", saved_file_path().display()))
                 .next("run this where you have run `zk2kraft compose`")
         })
+    }
+
+    /// Reads a saved conversion; `None` if there is no such file.
+    ///
+    /// # Errors
+    /// It is damaged, inaccessible, or of a newer format.
+    pub fn read(path: &Path) -> Result<Option<Self>, Failure> {
+        let explain = |why: UnreadableData| {
+            explain_store_error(why.at(path.display())).next(why.choose_step(
+                "if the brokers run, on ZooKeeper or in KRaft mode, delete that file. If they are stopped, first put their \
+                 volumes back with `zk2kraft export --combined --undo` (docs/reference/cli/export.md)",
+            ))
+        };
+        let saved: Option<Self> = FORMAT.parse_json_file(fs::read(path)).map_err(explain)?;
+        // An empty cluster in its place would pass every comparison.
+        if saved.as_ref().is_some_and(|saved| saved.before.is_none()) {
+            return Err(explain(UnreadableData::damaged("it lacks the cluster as it was before the stop")));
+        }
+        Ok(saved)
     }
 
     /// The saved conversion, if it was interrupted after it had stopped the brokers. `None` if the brokers are running
     /// again, because they may have changed, and must be read anew.
     ///
     /// # Errors
-    /// Docker can't be asked.
+    /// The saved conversion can't be read, or Docker can't be asked.
     pub async fn find_interrupted() -> Result<Option<Self>, Failure> {
-        let Ok(saved) = Self::require() else { return Ok(None) };
+        let Some(saved) = Self::read(&saved_file_path())? else { return Ok(None) };
         let is_finished = has_override(saved.project.override_file());
         if is_finished {
             return Ok(None);
@@ -161,10 +182,12 @@ impl SavedConversion {
 
     pub(super) async fn take_inventory(&self) -> Result<ClusterInventory, Failure> {
         let endpoint = |(id, BrokerAddress { host, port, protocol }): (&i32, &BrokerAddress)| {
-            let security_protocol = protocol.parse().unwrap_or(SecurityProtocol::PLAINTEXT).number();
-            (NodeId(*id), ListenerEndpoint { host: host.clone(), port: *port, security_protocol })
+            let unknown = |_| Failure::failed(format!("broker {id} has the unknown security protocol {protocol:?}"));
+            let security_protocol = protocol.parse::<SecurityProtocol>().map_err(unknown)?.number();
+            Ok((NodeId(*id), ListenerEndpoint { host: host.clone(), port: *port, security_protocol }))
         };
-        ClusterInventory::take(&self.addresses.iter().map(endpoint).collect(), &self.read_security()?).await.map_err(|error| {
+        let endpoints = self.addresses.iter().map(endpoint).collect::<Result<_, Failure>>()?;
+        ClusterInventory::take(&endpoints, &self.read_security()?).await.map_err(|error| {
             Failure::failed("the brokers can't be asked for their settings, topics and rights")
                 .because(&error)
                 .next("look at `docker compose logs`; if it is about the login, name an administrator's settings in --broker-client-config")
@@ -219,7 +242,7 @@ impl SavedConversion {
         let is_resumed = self.before.is_some();
         if !is_resumed {
             self.before = Some(self.take_inventory().await?);
-            write_private(&saved_file_path(), &serde_json::to_vec(&self).map_err(Failure::from_error)?)
+            write_private(&saved_file_path(), &serde_json::to_vec(&FORMAT.stamp(&self)).map_err(Failure::from_error)?)
                 .map_err(Failure::unwritten(&saved_file_path()))?;
         }
 
@@ -252,7 +275,16 @@ impl SavedConversion {
         // The override file is removed first. If the undo is then interrupted, compose starts the old release, which
         // just refuses converted volumes. With the file, it could start the new release on volumes that have lost their
         // metadata log.
-        let text = fs::read(self.project.override_file()).ok();
+        let name = self.project.override_file();
+        let text = match fs::read(name) {
+            Ok(text) => Some(text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            // It is put back if the undo is refused, so it must not be removed unread.
+            Err(error) => {
+                let failure = Failure::failed(format!("{name} can't be read")).because(&error);
+                return Err(failure.next("check its permissions, then run the same command again"));
+            }
+        };
         withdraw_override(&self.project).await?;
         if let Err(failure) = self.run_export(&["--undo"]).await {
             let is_untouched = failure.exit() == ExitStatus::Blocked;
@@ -315,4 +347,30 @@ pub struct VerifiedConversion {
 fn is_any_broker_alive(refusal: &Failure) -> bool {
     let prefix = MessageCode::BrokerAlive.about("");
     refusal.list_codes().iter().any(|code| code.starts_with(&prefix))
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_file_means_that_no_conversion_was_begun() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join(SAVED_FILE);
+        assert!(SavedConversion::read(&path).unwrap().is_none());
+
+        let render = |before| serde_json::to_string(&FORMAT.stamp(&SavedConversion { before, ..Default::default() }));
+        let intact = render(Some(ClusterInventory::default())).unwrap();
+        fs::write(&path, &intact).unwrap();
+        assert!(SavedConversion::read(&path).unwrap().is_some());
+        for (text, what) in [
+            (intact[..40].to_owned(), "conversion.json is damaged"),
+            (render(None).unwrap(), "conversion.json is damaged: it lacks the cluster"),
+            (intact.replace("\"version\":1", "\"version\":2"), "conversion.json was written by a newer zk2kraft"),
+        ] {
+            fs::write(&path, &text).unwrap();
+            let failure = SavedConversion::read(&path).err().unwrap();
+            assert!(failure.what().contains(what), "{failure}");
+        }
+    }
 }
