@@ -3,4 +3,5 @@
 #![cfg(test)]
 
 mod command_line;
+mod frozen;
 mod libraries_on_files;

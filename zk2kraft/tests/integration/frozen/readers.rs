@@ -1,0 +1,172 @@
+//! The product's readers, with their results in a form that a test can spell out.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use controller::testkit::{StoppedLog, read_takeover_order};
+use deployment::controller_client::ControllerClient;
+use deployment::ports::ServerPorts;
+use deployment::setup::{MigrationFolder, MigrationSetup};
+use diagnostics::Failure;
+use metadata_core::id::{Position, TimestampMs};
+use metadata_core::image::{MetadataDelta, MetadataImage};
+use metadata_core::metadata_version::MetadataVersion;
+use preflight::SetupInspector;
+use restart_control::roll::RollLedger;
+use rollout::port::OperatorConsole;
+use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
+use serde_json::Value;
+use znodes::backup::ZkBackup;
+use znodes::import::{ImportContext, import_tree};
+
+/// A line for each topic, config, ACL, SCRAM credential and quota. ACLs and mechanisms have Kafka's codes.
+pub(super) fn describe_metadata(image: &MetadataImage) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, id) in image.topics().iter_by_name() {
+        lines.push(format!("topic {name}: {} partitions", image.topics().partitions(id).count()));
+    }
+    for (resource, entries) in image.configs() {
+        lines.extend(entries.0.iter().map(|(key, value)| format!("config of {}: {key}={value}", resource.name)));
+    }
+    for (_, entry) in image.acls().iter() {
+        let pattern = &entry.pattern;
+        let codes = [pattern.resource_type, pattern.pattern_type, entry.operation, entry.permission_type];
+        lines.push(format!("ACL on {}: {} at {}, {codes:?}", pattern.name, entry.principal, entry.host));
+    }
+    for (key, credential) in image.scram() {
+        lines.push(format!(
+            "SCRAM user {}: mechanism {}, {} iterations",
+            key.user, key.mechanism, credential.iterations
+        ));
+    }
+    for (entity, quotas) in image.quotas() {
+        lines.extend(quotas.iter().map(|(key, value)| format!("quota of {:?}: {key}={}", entity.0, value.0)));
+    }
+    lines
+}
+
+/// A line for each partition of a topic.
+pub(super) fn describe_partitions(image: &MetadataImage, topic: &str) -> Vec<String> {
+    let id = image.topics().id(topic).unwrap();
+    let mut lines = Vec::new();
+    for (number, partition) in image.topics().partitions(id) {
+        let [replicas, isr] =
+            [&partition.replicas, &partition.isr].map(|ids| Vec::from_iter(ids.iter().map(|id| id.0)));
+        let leader = partition.leader.unwrap();
+        lines
+            .push(format!("{id}-{number}: {replicas:?}, ISR {isr:?}, leader {leader} in {}", partition.leader_epoch.0));
+    }
+    lines
+}
+
+/// A backup, and the metadata that a migration would copy from it.
+pub(super) fn import_backup(file: &Path) -> (ZkBackup, MetadataImage) {
+    let backup = preflight::backup::open(file).unwrap();
+    let context = ImportContext { secret: None, metadata_version: MetadataVersion::V3_9_IV0 };
+    let (records, _) = import_tree(&backup.znodes(), context).unwrap();
+    let mut delta = MetadataDelta::new(&MetadataImage::empty());
+    for record in &records {
+        delta.replay(&record.record).unwrap();
+    }
+    (backup, delta.apply(Position::START, TimestampMs(0)))
+}
+
+/// Each different order to take over that the quorum has had, oldest first.
+pub(super) fn list_orders(log: &StoppedLog) -> Vec<Value> {
+    let orders = log.memberships.iter().filter_map(|quorum| quorum.order.as_ref());
+    let mut orders = Vec::from_iter(orders.map(|order| read_takeover_order(order).unwrap()));
+    orders.dedup();
+    orders
+}
+
+/// Each different state of the permits that the quorum has had, oldest first.
+pub(super) fn list_permits(log: &StoppedLog) -> Vec<String> {
+    let mut states = Vec::new();
+    for text in log.memberships.iter().filter_map(|quorum| quorum.ledger.as_ref()) {
+        let ledger = RollLedger::parse(text).unwrap();
+        let holders = ledger.holders().into_iter().map(|(id, holder)| format!("broker {id} for {holder}"));
+        states.push(format!("{:?}: {}", ledger.direction(), Vec::from_iter(holders).join(", ")));
+    }
+    states.dedup();
+    states
+}
+
+/// A line for each step in an audit log.
+pub(super) fn describe_audit_log(file: PathBuf) -> Vec<String> {
+    let entries = controller::audit::read(&[file]).unwrap().into_iter();
+    entries
+        .map(|step| format!("{}: {} {:?}, {}", step.operator, step.command, step.brokers, step.result.unwrap()))
+        .collect()
+}
+
+/// Opens an operator's folder as every command does.
+pub(super) fn open_setup(path: &Path) -> MigrationSetup {
+    let folder = MigrationFolder::at(path);
+    let file = folder.read().unwrap().unwrap();
+    MigrationSetup { missing: folder.complete_secrets(&file).unwrap(), folder, file }
+}
+
+/// What a command understands of the records in the folder `clients`. No machine is contacted.
+pub(super) fn read_client_records(setup: &MigrationSetup, folder: PathBuf) -> Result<BTreeMap<String, Value>, Failure> {
+    let servers = ServerPorts::of(setup);
+    let ports = RolloutPorts {
+        brokers: &*servers.brokers,
+        controllers: &*servers.controllers,
+        leader: &ControllerClient::new(&setup.file),
+        cluster: &SetupInspector::new(setup),
+        console: &RecordFolder(folder),
+    };
+    Rollout::new(MigrationRoute::default(), RolloutOptions::default(), ports).read_client_records()
+}
+
+/// A console that has nothing but the records about the clients.
+struct RecordFolder(PathBuf);
+
+#[async_trait(?Send)]
+impl OperatorConsole for RecordFolder {
+    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
+        fs::read(self.0.join(name)).ok()
+    }
+
+    fn name_run(&self) -> String {
+        self.name_operator()
+    }
+
+    fn name_operator(&self) -> String {
+        "test".to_owned()
+    }
+
+    fn read_clock(&self) -> TimestampMs {
+        TimestampMs(0)
+    }
+
+    fn print(&self, line: &str) {
+        panic!("reading has printed {line}");
+    }
+
+    fn print_event(&self, line: &str) {
+        self.print(line);
+    }
+
+    async fn confirm(&self, question: &str, _: &'static str) -> Result<(), Failure> {
+        panic!("reading has asked {question}");
+    }
+
+    async fn wait_for_interrupt(&self) {
+        std::future::pending().await
+    }
+
+    fn save_report(&self, _: &str) -> Result<String, Failure> {
+        panic!("reading has saved a report");
+    }
+
+    fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {
+        panic!("reading has saved an audit log");
+    }
+
+    fn save_client_record(&self, name: &str, _: &[u8]) -> Result<(), Failure> {
+        panic!("reading has saved {name}");
+    }
+}
