@@ -49,7 +49,7 @@ const ARROWS: [(&str, &str); 36] = [
     ("decisions", "broker-registry kafka-common kafka-config metadata-core"),
     ("migration", "broker-registry fencing metadata-core"),
     ("store-kraft", "connection-slots fencing kafka-log metadata-core pem-files"),
-    ("zk-session", "diagnostics kafka-config metadata-core zk-servers znodes"),
+    ("zk-session", "diagnostics kafka-config metadata-core pem-files zk-servers znodes"),
     (
         "broker-service",
         "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration pem-files \

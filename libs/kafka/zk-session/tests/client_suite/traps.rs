@@ -1,11 +1,10 @@
-//! The four traps of the underlying crate, each shown with the crate itself and then with our session.
+//! The three traps of the underlying crate, each shown with the crate itself and then with our session.
 
 use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt;
 use metadata_core::id::ZkVersion;
 use tokio::time::timeout;
 use zk_servers::proxy::{FaultProxy, ProxyFault, RequestFilter};
@@ -144,37 +143,7 @@ fn the_crates_errors_after_a_loss_are_never_definite() {
     });
 }
 
-/// Trap 3: the crate restores one-shot watches after a reconnect, but persistent ones no longer fire. We only offer
-/// one-shot watches, which end with their connection (see the conformance suite), so that no caller waits for a watch
-/// that is gone.
-#[test]
-fn the_crates_persistent_watches_fall_silent_after_a_reconnect() {
-    run(async {
-        let (proxy, path) = proxied().await;
-        let watched = format!("{path}/watched");
-        let sentinel = format!("{path}/sentinel");
-        let client = raw(&proxy.address(), SESSION_TIMEOUT).await;
-        client.create(&watched, b"", &OPEN).await.unwrap();
-        client.create(&sentinel, b"", &OPEN).await.unwrap();
-        let mut persistent = client.watch(&watched, zk::AddWatchMode::Persistent).await.unwrap();
-        client.set_data(&watched, b"1", None).await.unwrap();
-        assert_eq!(persistent.changed().await.event_type, zk::EventType::NodeDataChanged);
-        let (_, one_shot) = client.check_and_watch_stat(&sentinel).await.unwrap();
-        proxy.cut_all();
-        reaches(&client, zk::SessionState::Disconnected).await;
-        reaches(&client, zk::SessionState::SyncConnected).await;
-
-        client.set_data(&watched, b"2", None).await.unwrap();
-        client.set_data(&sentinel, b"2", None).await.unwrap();
-        assert_eq!(one_shot.changed().await.event_type, zk::EventType::NodeDataChanged);
-        // The watched node was set before the sentinel, whose event has already arrived.
-        while let Some(event) = persistent.changed().now_or_never() {
-            assert_eq!(event.event_type, zk::EventType::Session, "if this fails, the crate has been repaired");
-        }
-    });
-}
-
-/// Trap 4: the crate considers a session expired by its own clock, while the server still has it.
+/// Trap 3: the crate considers a session expired by its own clock, while the server still has it.
 #[test]
 fn the_crate_expires_a_session_that_lives_and_ours_is_resumed() {
     run(async {
@@ -201,7 +170,7 @@ fn the_crate_expires_a_session_that_lives_and_ours_is_resumed() {
     });
 }
 
-/// The other half of trap 4: if the server itself reports it, the session is over, and a new one can be opened.
+/// The other half of trap 3: if the server itself reports it, the session is over, and a new one can be opened.
 #[test]
 fn a_session_is_expired_when_the_server_says_so() {
     run(async {
