@@ -134,6 +134,9 @@ codes! {
     PasswordInClear = "PASSWORD_IN_CLEAR", Blocker,
         "brokers would log in at the controllers with a password in clear text, although they send none to each other; \
          give that listener TLS, or accept it by name";
+    AudienceUnverified = "AUDIENCE_UNVERIFIED", Blocker,
+        "a listener verifies OAuth tokens, and expects no audience. Kafka 3 then refuses every token that names one, but \
+         Kafka 4.4 can only accept them all";
     NamedUsersOnly = "NAMED_USERS_ONLY", Blocker,
         "an authorizer or a principal builder is not Kafka's own, so until the hand-over the controllers change metadata \
          only for the users that you name (docs/guides/plug-ins.md); accept that by name";
@@ -213,7 +216,7 @@ codes! {
     LaunchDiffers = "LAUNCH_DIFFERS", Blocker,
         "with the new release a broker lacks heap, an agent, a port or a log file that it had";
     OldLaunchFails = "OLD_LAUNCH_FAILS", Blocker,
-        "only for a rollback: a broker's old release, Java or service no longer starts";
+        "only for a rollback: a broker's old release, Java or service no longer starts, or its own ZooKeeper address would not serve it";
     TooFewReplicas = "TOO_FEW_REPLICAS", Blocker,
         "a topic has a single replica, or `min.insync.replicas` requires all of them. While one of its brokers restarts, writes with `acks=all` fail, \
          and readers stop";
@@ -328,8 +331,9 @@ codes! {
 impl Code {
     /// The findings that an operator may accept, because only the operator can know that they do no harm. Each has the
     /// placeholder for the `THING` in `CODE:THING`.
-    pub const ACCEPTABLE: [(Self, &'static str); 20] = [
+    pub const ACCEPTABLE: [(Self, &'static str); 21] = [
         (Self::PasswordInClear, "LISTENER"),
+        (Self::AudienceUnverified, "BROKER"),
         (Self::NamedUsersOnly, "CLASS"),
         (Self::OldClients, "REQUEST"),
         (Self::ClientUnsupported, "NAME-VERSION"),

@@ -109,6 +109,8 @@ const NOT_CAUSED: &[Code] = &[
     Code::PasswordInClear,
     // Only the whole check applies its rule, which has a table in `checks`.
     Code::RelayOpen,
+    // The stand-ins have no OAuth, and its rule has a table in `checks`.
+    Code::AudienceUnverified,
     // It needs systemd, so `interop rollout required-zookeeper` causes it.
     Code::LaunchUncertain,
     // Only a restart can cause these. `interop applications` and `faults emptied-directory` have most, and the controller's tables the rest.

@@ -32,7 +32,7 @@ use metadata_core::id::NodeId;
 
 pub use self::at_start::needed_at_start;
 pub use self::combined::propose_voters;
-pub use self::oauth::allowed_urls_option;
+pub use self::oauth::{adds_unverified_audience, allowed_urls_option};
 pub use self::plugins::{PluginClass, list_appenders, list_login_modules, list_plugins};
 pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;

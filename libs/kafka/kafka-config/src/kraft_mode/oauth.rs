@@ -37,6 +37,12 @@ pub(super) fn is_opt_out(key: &str) -> bool {
     REQUIRED_CLAIMS.iter().any(|claim| key.ends_with(claim.opt_out))
 }
 
+/// Whether the `new` file of a broker lets Kafka 4.4 accept tokens for any audience, which its `old` one did not ask for.
+pub fn adds_unverified_audience(old: &crate::BrokerConfig, new: &Properties) -> bool {
+    let [audience, _] = &REQUIRED_CLAIMS;
+    old.get(audience.opt_out).is_none() && new.get(audience.opt_out).is_some()
+}
+
 /// Lets a broker or a controller start on Kafka 4.4 although a listener verifies tokens without expecting an audience
 /// or an issuer. An opt-out that the file already has is left as it is.
 pub(super) fn allow_unverified_claims(file: &mut Properties) {

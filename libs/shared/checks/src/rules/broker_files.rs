@@ -6,8 +6,8 @@ use diagnostics::Code;
 use kafka_config::cluster_settings::is_compared;
 use kafka_config::controller_config::{find_ignored_settings, keys};
 use kafka_config::kraft_mode::TargetRelease;
-use kafka_config::kraft_mode::{QuorumAddresses, find_refusals};
-use kafka_config::{BrokerRelease, ProtocolVersion, QuorumVoters};
+use kafka_config::kraft_mode::{QuorumAddresses, adds_unverified_audience, find_refusals};
+use kafka_config::{BrokerRelease, Properties, ProtocolVersion, QuorumVoters};
 use metadata_core::id::NodeId;
 
 use crate::{BrokerFile, ClusterFacts, Finding, FindingSubject};
@@ -111,6 +111,28 @@ pub(super) fn changed_sessions(ClusterFacts { brokers, controllers, .. }: &Clust
     findings
 }
 
+pub(super) fn unverified_audiences(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
+    if controllers.target != TargetRelease::Kafka4 {
+        return Vec::new();
+    }
+    let cause = "a listener verifies OAuth tokens without expecting an audience, so Kafka 4.4 would also accept tokens that \
+                 your provider has signed for other services";
+    let remedy = "set sasl.oauthbearer.expected.audience, as in docs/guides/oauth.md; accept this only if those keys sign no other tokens";
+    let finding = |file: &BrokerFile| {
+        let broker = file.config.id().map_or("*".to_owned(), |id| id.to_string());
+        Finding::new(Code::AudienceUnverified, file.subject(), cause, remedy).accepted_for([broker])
+    };
+    brokers.files.iter().filter(|file| adds_unverified_audience(&file.config, &convert(file))).map(finding).collect()
+}
+
+/// The broker's settings in KRaft mode. A dummy quorum is enough, because only the broker's own settings are judged.
+fn convert(BrokerFile { config, .. }: &BrokerFile) -> Properties {
+    let controller = NodeId(i32::MAX);
+    let voters = QuorumVoters([(controller, "localhost:9093".to_owned())].into());
+    let quorum = QuorumAddresses { node_id: controller, voters, data_dir: PathBuf::new() };
+    config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum)
+}
+
 fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     let config = &file.config;
     let mut found = Vec::new();
@@ -126,11 +148,7 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
         report(Code::BrokerIdGenerated, cause.to_owned(), remedy);
     }
 
-    // The conversion needs a quorum. A dummy is enough, because only the broker's own settings are judged.
-    let controller = NodeId(i32::MAX);
-    let voters = QuorumVoters([(controller, "localhost:9093".to_owned())].into());
-    let quorum = QuorumAddresses { node_id: controller, voters, data_dir: PathBuf::new() };
-    let mut converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
+    let mut converted = convert(file);
     if let Some(release) = facts.brokers.old_release() {
         config.keep_behaviour_of(release, &mut converted);
     }
@@ -196,6 +214,20 @@ mod tests {
             let about_it =
                 found.iter().find(|finding| line.starts_with(finding.cause.split(':').next().unwrap())).unwrap();
             assert!(about_it.remedy.ends_with(expected), "{line}: {}", about_it.remedy);
+        }
+    }
+
+    #[test]
+    fn tokens_for_other_services_get_no_access_without_the_operators_word() {
+        for (lines, blocks) in [
+            ("~jwks.endpoint.url=u", true),
+            ("~jwks.endpoint.url=u\n~expected.audience=kafka", false),
+            ("~jwks.endpoint.url=u\n~allow.unverified.audience=true", false),
+            ("~token.endpoint.url=u", false),
+        ] {
+            let mut facts = ClusterFacts::default();
+            facts.brokers.files = vec![file(&lines.replace('~', "sasl.oauthbearer."))];
+            assert_eq!(!unverified_audiences(&facts).is_empty(), blocks, "{lines}");
         }
     }
 

@@ -120,6 +120,7 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
         (broker_files::log_directories, Settings, &[Report]),
         (broker_files::unconvertible_settings, Settings, &[Report]),
         (broker_files::unsupported_directories, Settings, &[Restart, Report]),
+        (broker_files::unverified_audiences, Settings, &[Restart]),
         (broker_files::changed_sessions, Settings, &[]),
         (machines::faults, Machines, &[Restart]),
         (machines::full_disks, Machines, &[Restart]),
