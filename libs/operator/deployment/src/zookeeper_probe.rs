@@ -71,7 +71,11 @@ impl ReturningBroker<'_> {
             Ok(request) => {
                 let call = shell_command!("probe_zookeeper {} {}", encode(JAR), encode(request.text()));
                 let script = script.with("java_home", java_home).then(call);
-                judge(&found.machine.run("try the broker's ZooKeeper address", &script).await?, self.cluster)
+                match found.machine.run("try the broker's ZooKeeper address", &script).await {
+                    Ok(output) => judge(&output, self.cluster),
+                    // A full disk, for example, must leave the operator a way to go back.
+                    Err(failure) => Some(ProbeFault::NotTried(failure.to_string())),
+                }
             }
             Err(reason) => Some(ProbeFault::NotTried(reason.to_string())),
         };

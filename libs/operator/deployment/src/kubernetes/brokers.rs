@@ -326,7 +326,7 @@ impl BrokerServers for BrokerPods<'_> {
                 switch.owner = self.save_files(id, &order, *with_agent).await?.owner;
                 self.require_settled().await?;
             }
-            SwitchTarget::ZooKeeperMode => {}
+            SwitchTarget::ZooKeeperMode => self.require_zookeeper(id, &order.new_file).await?,
             _ => {
                 return Err(Failure::usage("a StatefulSet has no restart before the takeover")
                     .next(format!("remove brokers.migration_mode from {FILE_NAME}")));

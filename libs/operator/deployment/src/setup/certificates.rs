@@ -37,7 +37,11 @@ mod with_rcgen {
     }
 
     fn map_rcgen_error(result: Result<String, Error>) -> Result<String, CertificateError> {
-        result.map_err(CertificateError::new)
+        result.map_err(|error| match error {
+            // Its text can quote a line of the key.
+            Error::PemError(_) => CertificateError::new("it is not a PEM file"),
+            other => CertificateError::new(other),
+        })
     }
 
     fn build_params(name: &str, hosts: &[&str]) -> Result<CertificateParams, Error> {

@@ -130,7 +130,7 @@ impl ControllerHost<'_> {
             monitoring.exporter.as_ref().and_then(|found| found.files_if_approved(controllers.exporter.as_deref()));
         let exporter = if exporter_files.is_some() { monitoring.exporter.as_ref() } else { None };
 
-        let host = controllers.listen_host.as_deref().unwrap_or(self.host());
+        let host = &controllers.bound_host(self.host());
         let kerberos_config = self.file.locate_kerberos_config();
         let is_kafka_4 = release
             .version
