@@ -3,6 +3,10 @@
 //! A switch saves the report of the old process in the broker's folder, as `migration/process`. Each line has a name, a
 //! space, and a value in base64.
 
+use std::collections::BTreeSet;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use launch::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
@@ -13,7 +17,7 @@ use crate::machine::ScriptOutput;
 /// `O_APPEND` on Linux.
 const APPEND_FLAG: u32 = 0o2000;
 
-/// The version of a saved report. It is the value `format`, which version 1 leaves out.
+/// The version of a saved report. It is the value `format` on the first line, which version 1 leaves out.
 const FORMAT: FormatVersion = FormatVersion(1);
 
 /// The values that every whole report has, even if they are empty.
@@ -36,8 +40,7 @@ const REQUIRED_VALUES: [&str; 9] = [
 /// It is incomplete, damaged, or of a newer format.
 pub fn parse_old_process(report: &[u8], copies: &str) -> Result<JavaProcess, Failure> {
     let text = String::from_utf8_lossy(report);
-    let values = ScriptOutput::of_lines(text.lines());
-    check_whole(&text, &values).map_err(|why| {
+    check_whole(&text).map_err(|why| {
         let step = format!(
             "if the broker has just stopped, run the same command again. Otherwise delete {copies}/process; a rollback then \
              works without trying the old launch first"
@@ -45,20 +48,22 @@ pub fn parse_old_process(report: &[u8], copies: &str) -> Result<JavaProcess, Fai
         explain_store_error(why.at(format!("the report of the broker's old process ({copies}/process)")))
             .next(why.choose_step(step))
     })?;
-    Ok(parse_process(&values))
+    Ok(parse_process(&ScriptOutput::of_lines(text.lines())))
 }
 
-fn check_whole(text: &str, values: &ScriptOutput) -> Result<(), UnreadableData> {
-    if values.has("format") {
-        FORMAT.check_text(&values.text("format"))?;
-    }
-    // A value may be a password, so only the number of its line is shown.
+fn check_whole(text: &str) -> Result<(), UnreadableData> {
+    let mut names = BTreeSet::new();
     for (number, line) in (1..).zip(text.lines()) {
-        if !line.split_once(' ').is_some_and(|(name, _)| values.has(name)) {
-            return Err(UnreadableData::damaged(format!("line {number} is not a name and a value")));
+        // A value may be a password, so only the number of its line is shown.
+        let damage = || UnreadableData::damaged(format!("line {number} is not a name and a value"));
+        let (name, encoded) = line.split_once(' ').ok_or_else(damage)?;
+        let value = STANDARD.decode(encoded).map_err(|_| damage())?;
+        if name == "format" {
+            FORMAT.check_text(String::from_utf8_lossy(&value).trim())?;
         }
+        names.insert(name);
     }
-    match REQUIRED_VALUES.into_iter().find(|name| !values.has(name)) {
+    match REQUIRED_VALUES.into_iter().find(|name| !names.contains(name)) {
         Some(name) => Err(UnreadableData::damaged(format!("it lacks `{name}`"))),
         None => Ok(()),
     }

@@ -108,7 +108,7 @@ impl FrozenCopy {
 #[test]
 fn every_part_of_every_release_has_a_test() {
     let mut releases = list_names(&locate_frozen());
-    releases.remove("README.md");
+    releases.retain(|name| locate_frozen().join(name).is_dir());
     assert_eq!(releases, RELEASES.map(|(release, _)| release.to_owned()).into());
     for (release, parts) in RELEASES {
         assert_eq!(list_names(&locate_frozen().join(release)), parts.iter().map(ToString::to_string).collect());

@@ -11,9 +11,10 @@ use launch::{
 use metadata_core::shell_command;
 
 use super::smoke_test::{SmokeTestOutcome, try_launch};
+use crate::hosts::broker_place::locate_copies;
 use crate::hosts::{BrokerHost, describe_failure};
 use crate::machine::{ScriptOutput, ShellScript, encode};
-use crate::process_report::parse_process;
+use crate::process_report::{parse_old_process, parse_process};
 use crate::setup::FILE_NAME;
 
 /// A launch, and the process from which it was derived.
@@ -32,7 +33,12 @@ impl BrokerHost<'_> {
     /// broker is down and was not switched.
     pub(crate) async fn read_old_process(&self) -> Result<Option<JavaProcess>, Failure> {
         let output = self.call("read the broker's process on ZooKeeper", shell_command!("read_old_process")).await?;
-        Ok(output.nested("old-process").as_ref().map(parse_process))
+        self.parse_old_process(&output)
+    }
+
+    fn parse_old_process(&self, output: &ScriptOutput) -> Result<Option<JavaProcess>, Failure> {
+        let copies = format!("{}:{}", self.host(), locate_copies(self.file, self.id));
+        output.bytes("old-process").map(|report| parse_old_process(report, &copies)).transpose()
     }
 
     /// The Java that the new release will get.
@@ -71,7 +77,7 @@ impl BrokerHost<'_> {
             script = script.then(shell_command!("emit_script script-{} {}", number, program));
         }
         let output = self.found.machine.run("read how the broker is launched", &script).await?;
-        let process = output.nested("old-process").as_ref().map(parse_process).ok_or_else(|| {
+        let process = self.parse_old_process(&output)?.ok_or_else(|| {
             Failure::failed("its new launch is derived from its running process, and it has none")
                 .next(format!("start broker {} as it was", self.id))
         })?;
