@@ -1,9 +1,9 @@
 //! Kafka 3.9's own controller and ours migrate the same znodes, and both logs are compared record by record.
 //!
-//! - `content` creates the znodes, and gives each side a ZooKeeper with a copy; `odd` adds unusual ones;
+//! - `content` creates the znodes, and gives each side a ZooKeeper with a copy; `odd_znodes` adds unusual ones;
 //! - `kafkas` and `ours` are the two migrations; `manifest` reads Kafka's report of its own;
 //! - `one_sided` tests what one of the two does not migrate;
-//! - `log` divides their logs, `entry` and `compare` compare them, `explained` has the differences that are correct.
+//! - `log` divides their logs, `entry` and `compare` compare them, `known_differences` has the differences that are correct.
 
 mod compare;
 mod content;

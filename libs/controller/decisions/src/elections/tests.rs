@@ -156,7 +156,7 @@ fn unclean_leaders_are_for_topics_that_say_so() {
     assert_eq!((by_file(&lost), by_file(&then(&lost, &[unclean(2, "orders", "false")]))), (1, 0));
 }
 
-/// Found by the twin (seed 107): broker 1 has the only copy and is down, and a reassignment adds broker 2.
+/// Broker 1 has the only copy and is down, and a reassignment adds broker 2.
 #[test]
 fn an_empty_replica_is_elected_only_when_zookeepers_controller_would_elect_it() {
     let setup = [fenced(1, true), unclean(2, "orders", "true"), partition(0, &[1], &[1], -1).into()];
