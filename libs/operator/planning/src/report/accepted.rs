@@ -1,11 +1,11 @@
 //! The risks that the operator has accepted, for those who must approve them.
 
 use checks::{AcceptedRisk, group_findings};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::page::{render_cause, render_inline_code};
 
-pub(super) fn render_accepted_risks(risks: &[AcceptedRisk]) -> Markup {
+pub(super) fn render_accepted_risks(risks: &[AcceptedRisk]) -> Html {
     html! {
         @if !risks.is_empty() {
             h2 { "Accepted risks" }

@@ -3,11 +3,11 @@
 use checks::ClientInventory;
 use control_protocol::AuditEntry;
 use control_protocol::verdict::{RollCall, RollCallRow};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::page::{TIME_WITH_SECONDS, format_utc, render_inline_code, table};
 
-pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
+pub(super) fn render_inventory(inventory: &ClientInventory) -> Html {
     let mut software = Vec::new();
     for entry in &inventory.software {
         let listener = entry.software.listener.clone();
@@ -35,7 +35,7 @@ pub(super) fn render_inventory(inventory: &ClientInventory) -> Markup {
 
 /// Renders the roll calls among the entries of an audit log. If a finalized migration has none, it explains why they
 /// are missing.
-pub(super) fn render_roll_calls(entries: &[AuditEntry], is_finalized: bool) -> Markup {
+pub(super) fn render_roll_calls(entries: &[AuditEntry], is_finalized: bool) -> Html {
     let taken = Vec::from_iter(entries.iter().filter_map(|entry| Some((entry, entry.roll_call.as_ref()?))));
     html! {
         @if is_finalized && taken.is_empty() {

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use control_protocol::AuditEntry;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::MigrationReport;
 use super::page::{TIME_WITH_SECONDS, format_utc, table};
 
-pub(super) fn render_audit_log(report: &MigrationReport) -> Markup {
+pub(super) fn render_audit_log(report: &MigrationReport) -> Html {
     html! {
         h2 { "By whom" }
         @if report.audit_logs.is_empty() { p { "No audit log was found." } } @else {

@@ -4,7 +4,7 @@
 use checks::{Finding, FindingGroup, FindingSubject, group_findings, summarize_subjects};
 use chrono::DateTime;
 use diagnostics::{Severity, counted};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use metadata_core::id::NodeId;
 
 use super::accepted::render_accepted_risks;
@@ -61,13 +61,13 @@ pub fn page(report: &MigrationReport) -> String {
             @if let Some(rehearsal) = rehearsal { (render_rehearsal(rehearsal)) }
         }
         footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
-        script type="application/json" id="report" { (PreEscaped(json)) }
+        script type="application/json" id="report" { (Html::from_already_escaped(json)) }
     };
     wrap_in_document(&title, &body)
 }
 
 /// Wraps `body` in a complete HTML document.
-fn wrap_in_document(title: &str, body: &Markup) -> String {
+fn wrap_in_document(title: &str, body: &Html) -> String {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -75,7 +75,7 @@ fn wrap_in_document(title: &str, body: &Markup) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 h1 { (title) }
@@ -87,7 +87,7 @@ fn wrap_in_document(title: &str, body: &Markup) -> String {
 }
 
 /// The headline: what someone must know who reads nothing else.
-fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
+fn render_headline(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Html {
     let groups = group_findings(&report.findings);
     let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
     let blockers = count(Severity::Blocker);
@@ -189,11 +189,11 @@ pub(super) fn format_utc(ms: i64, format: &str) -> String {
 }
 
 /// Renders `text`, with the parts between backticks as code.
-pub(super) fn render_inline_code(text: &str) -> Markup {
+pub(super) fn render_inline_code(text: &str) -> Html {
     html! { @for (number, part) in text.split('`').enumerate() { @if number % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
-pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> Markup {
+pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> Html {
     html! {
         div.wide { table.stacks {
             thead { tr { @for cell in head { th { (cell) } } } }
@@ -212,7 +212,7 @@ const REMAINING_STEPS: [&str; 5] = [
 ];
 
 /// How the cluster differs for its operators from now on.
-fn render_new_state(migration: &MigrationAccount) -> Markup {
+fn render_new_state(migration: &MigrationAccount) -> Html {
     let features = Vec::from_iter(migration.features.iter().map(|(name, level)| [format!("`{name}`"), level.clone()]));
     html! {
         @if migration.progress == MigrationProgress::Finished {
@@ -231,7 +231,7 @@ fn render_new_state(migration: &MigrationAccount) -> Markup {
     }
 }
 
-fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
+fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Html {
     let needs_hand_over = migration.progress == MigrationProgress::Finished && !migration.is_kafkas;
     html! {
         @if matches!(migration.progress, MigrationProgress::UnderWay | MigrationProgress::Finished) {
@@ -247,7 +247,7 @@ fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> 
     }
 }
 
-fn render_findings(findings: &[Finding]) -> Markup {
+fn render_findings(findings: &[Finding]) -> Html {
     let mark = |severity| match severity {
         Severity::Blocker => "✖ blocker",
         Severity::Warning => "▲ warning",
@@ -275,12 +275,12 @@ fn render_findings(findings: &[Finding]) -> Markup {
 }
 
 /// What a group of findings is about, and what is wrong with it.
-pub(super) fn render_cause(group: &FindingGroup<'_>) -> Markup {
+pub(super) fn render_cause(group: &FindingGroup<'_>) -> Html {
     html! { strong { (group.describe_subjects()) } ": " (render_inline_code(group.cause)) (render_whole_list(group)) }
 }
 
 /// The full list of the things that a finding's text only counts.
-fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>) -> Markup {
+fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>) -> Html {
     let mut all = Vec::new();
     if subjects.len() > UNFOLDED_MAX {
         all.extend(subjects.iter().map(ToString::to_string));
@@ -289,7 +289,7 @@ fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>)
     html! { @if !all.is_empty() { details open[all.len() <= UNFOLDED_MAX] { summary { "the whole list (" (all.len()) ")" } (all.join(", ")) } } }
 }
 
-fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {
+fn render_rehearsal(rehearsal: &RehearsalReport) -> Html {
     let seconds: f64 = rehearsal.acts.iter().map(|act| act.seconds).sum();
     let row = |act: &ActReport| {
         let compared = match (act.compared, act.divergent) {
@@ -309,7 +309,7 @@ fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {
     }
 }
 
-fn render_history(migration: &MigrationAccount) -> Markup {
+fn render_history(migration: &MigrationAccount) -> Html {
     html! {
         h2 { "What was done" }
         div.wide { table.events {
@@ -336,7 +336,7 @@ fn render_history(migration: &MigrationAccount) -> Markup {
 }
 
 /// Renders the table that shows which families of metadata have changed since the copy.
-fn render_digests(digests: &[FamilyDigest]) -> Markup {
+fn render_digests(digests: &[FamilyDigest]) -> Html {
     html! {
         div.wide { table {
             thead { tr { th { "" } th { "As it was copied" } th { "As it is now" } th { "" } } }

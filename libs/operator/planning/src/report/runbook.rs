@@ -1,13 +1,13 @@
 //! A runbook as a part of the report's page.
 
 use checks::{FindingSubject, summarize_subjects};
-use maud::{Markup, html};
+use maud::{Html, html};
 use metadata_core::id::NodeId;
 
 use super::page::{render_inline_code, table};
 use crate::plan::{ADMIN_CLIENTS, PAUSE_NOTE, RestartGroup, Runbook, RunbookStep, WORST_CASE, format_minutes};
 
-pub(super) fn render_runbook(runbook: &Runbook) -> Markup {
+pub(super) fn render_runbook(runbook: &Runbook) -> Html {
     let row = |step: &RunbookStep| {
         let time = if step.minutes > 0 { format!(": about {}", format_minutes(step.minutes)) } else { String::new() };
         [format!("{}{time}", step.what), format!("`{}`", step.command), step.clients.clone(), step.back.clone()]
