@@ -1,4 +1,5 @@
-//! Sets `ZK2KRAFT_VERSION`, which `--version` prints: the package's version, and the commit if this is a git clone.
+//! Sets `ZK2KRAFT_VERSION`, which `--version` prints: the package's version, and the commit with its time if this is a
+//! git clone. `ProgramBuild` reads that text, and orders builds by it.
 
 use std::path::Path;
 use std::process::Command;
@@ -26,11 +27,18 @@ fn find_commit() -> Option<String> {
             println!("cargo::rerun-if-changed={path}");
         }
     }
-    run_git(&["rev-parse", "--short=8", "HEAD"])
+    run_git(&[
+        "log",
+        "-1",
+        "--no-show-signature",
+        "--abbrev=8",
+        "--date=format-local:%Y-%m-%dT%H:%M:%SZ",
+        "--format=%h, %cd",
+    ])
 }
 
 fn run_git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(arguments).output().ok()?;
+    let output = Command::new("git").args(arguments).env("TZ", "UTC").output().ok()?;
     if !output.status.success() {
         return None;
     }

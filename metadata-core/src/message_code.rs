@@ -29,6 +29,12 @@ macro_rules! codes {
 codes! {
     OtherCluster = "OTHER_CLUSTER";
     ControllerDown = "CONTROLLER_DOWN";
+    AnswerUnreadable = "ANSWER_UNREADABLE";
+    ProgramTooOld = "PROGRAM_TOO_OLD";
+    ControllerOutdated = "CONTROLLER_OUTDATED";
+    UpdateUnfinished = "UPDATE_UNFINISHED";
+    UpdateUndone = "UPDATE_UNDONE";
+    UpdateFailed = "UPDATE_FAILED";
     ZookeeperRestored = "ZOOKEEPER_RESTORED";
     TopicCreationBlocked = "TOPIC_CREATION_BLOCKED";
     RestartMustWait = "RESTART_MUST_WAIT";

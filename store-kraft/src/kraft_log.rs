@@ -26,6 +26,7 @@ use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{TransactionPart, WriteReceipt};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::TransferLeaderRequest;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -105,6 +106,11 @@ const SNAPSHOT_RETRY: Duration = Duration::from_millis(100);
 
 /// How long a leader waits for its successor before it stops.
 const TRANSFERRED_WITHIN: Duration = Duration::from_secs(1);
+
+/// How often, and for how long each time, a member tries to take the leadership. After a failed attempt the others need that time
+/// for an ordinary election.
+const LEADERSHIP_ATTEMPTS: usize = 3;
+const ELECTED_WITHIN: Duration = Duration::from_secs(4);
 
 /// What [`KraftLog::shutdown`] waits for.
 pub(crate) struct ShutdownHandles {
@@ -547,6 +553,28 @@ impl KraftLog {
                 () = tokio::time::sleep(SNAPSHOT_RETRY) => {}
             }
         }
+    }
+
+    /// Stands for election although there is a leader, and returns whether this member is the active leader afterwards.
+    ///
+    /// The election is that of a transfer, in which the voters don't wait for the leader's lease to end. Nothing relies on that
+    /// lease: reads are confirmed by a majority, and writes are fenced by their epoch.
+    pub async fn take_leadership(&self) -> bool {
+        let mut leadership = self.leadership.clone();
+        // The voters refuse a member that lacks the leader's newest entry.
+        for _ in 0..LEADERSHIP_ATTEMPTS {
+            if leadership.borrow().active {
+                return true;
+            }
+            let (vote, own) = {
+                let metrics = self.raft.metrics();
+                let metrics = metrics.borrow_watched();
+                (metrics.vote, metrics.id)
+            };
+            _ = self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, own, None)).await;
+            _ = tokio::time::timeout(ELECTED_WITHIN, leadership.wait_for(|now| now.active)).await;
+        }
+        leadership.borrow().active
     }
 
     /// Passes the leadership to another voter, so that this one can be stopped without the pause of an election timeout. Returns once

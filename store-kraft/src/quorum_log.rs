@@ -89,6 +89,11 @@ pub trait QuorumLog: ObservedLog + QuorumMembership {
     /// See [`KraftLog::attend`]. Callers use `attend`, which boxes the task.
     fn attend_boxed(&self, what: &'static str, task: BoxedTask) -> SupervisedTask;
 
+    /// See [`KraftLog::take_leadership`]. By default no election is held.
+    async fn take_leadership(&self) -> bool {
+        self.wait_for_leadership(None).await.is_ok_and(|leadership| leadership.active)
+    }
+
     /// See [`KraftLog::transfer_leadership`]. By default nothing is done, and the others elect a leader after a timeout.
     async fn transfer_leadership(&self) {}
 
@@ -179,6 +184,10 @@ impl QuorumLog for KraftLog {
 
     fn attend_boxed(&self, what: &'static str, task: BoxedTask) -> SupervisedTask {
         Self::attend(self, what, task)
+    }
+
+    async fn take_leadership(&self) -> bool {
+        Self::take_leadership(self).await
     }
 
     async fn transfer_leadership(&self) {

@@ -41,7 +41,7 @@ fn main() -> Result<ExitCode, Failed> {
 }
 
 fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
-    for line in ["interop", "interop installations", "interop containers", "interop cost"] {
+    for line in ["interop", "interop installations", "interop containers", "interop cost", "interop update"] {
         for scenario in list.list_scenarios(line)?.iter().filter(|scenario| !WITH_FLAGS.contains(&scenario.as_str())) {
             let name = format!("interop::{}", scenario.replace(' ', "::"));
             list.add_shipped(&name, &format!("interop {scenario}"), check_part);

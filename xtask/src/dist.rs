@@ -76,7 +76,7 @@ pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
     let target = architecture.target();
     let time = source_date()?;
     let program = build_shipped_program()?;
-    // For example "zk2kraft 0.1.0 (1a2b3c4d)".
+    // For example "zk2kraft 0.2.0 (1a2b3c4d, 2027-01-09T15:04:05Z)".
     let version_line = run_for_output(command(&program).arg("--version"), "the program")?;
     let version = version_line.split_whitespace().nth(1).context("the program does not print its version")?;
 
@@ -239,7 +239,8 @@ impl ReleaseBuild<'_> {
         let control = control.context("the package's description can't be read")?;
         fs::write(
             root.join("DEBIAN/control"),
-            control.replace("@VERSION@", version).replace("@ARCHITECTURE@", debian),
+            // For dpkg only a tilde makes a version such as 0.2.0-dev older than its release.
+            control.replace("@VERSION@", &version.replace('-', "~")).replace("@ARCHITECTURE@", debian),
         )?;
         self.normalize_files(&root)?;
 

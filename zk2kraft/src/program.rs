@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use control_protocol::ProgramBuild;
 use diagnostics::{ExitStatus, Failure};
 use terminal::wording::FailureText as _;
 use terminal::{LogFormat, Shell, VerbResult, start_logging};
+
+const VERSION: &str = env!("ZK2KRAFT_VERSION");
 
 /// The verbs of a program.
 pub trait VerbSet: Subcommand {
@@ -63,7 +66,7 @@ pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
     GlobalFlags::augment_args(V::with_help(V::augment_subcommands(Command::new(name))))
         .bin_name(name)
         .about(V::ABOUT)
-        .version(env!("ZK2KRAFT_VERSION"))
+        .version(VERSION)
         .after_help(
             "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 blocked, 4 divergence found, 5 damaged data or a broken invariant, 6 the operator has steps to do.",
         )
@@ -73,6 +76,9 @@ pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
 
 /// The main function of the program `name`: runs the verb on the command line.
 pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
+    if let Ok(build) = VERSION.parse::<ProgramBuild>() {
+        build.declare_own();
+    }
     let command = command_line::<V>(name);
     let parsed = command.clone().try_get_matches().and_then(|matches| read_matches::<V>(&matches));
     let (verb, verb_name, flags) = match parsed {

@@ -27,7 +27,7 @@ fn assert_screen(name: &str, mut lines: Vec<String>, ending: Result<String, Fail
         Err(failure) => lines.extend(failure.lines()),
     }
     insta::with_settings!({ snapshot_path => "../testdata/screens", prepend_module_to_snapshot => false, omit_expression => true }, {
-        insta::assert_snapshot!(name, lines.join("\n").trim());
+        insta::assert_snapshot!(name, lines.join("\n").replace(env!("CARGO_PKG_VERSION"), "VERSION").trim());
     });
 }
 

@@ -16,7 +16,7 @@ use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{NodeId, TimestampMs};
 use rollout::port::{
     CheckOutcome, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
-    ReplacedFiles, ZooKeeperHealth, ZooKeeperState,
+    ZooKeeperHealth, ZooKeeperState,
 };
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use testbed::local_quorum::data_dir;
@@ -173,13 +173,7 @@ impl ControllerServers for FleetPorts<'_> {
 
     async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure> {
         let status = ask(&data_dir(self.folder, id), &ControlRequest::Status, |_| {}).await?;
-        Ok(ControllerState {
-            data_dir: DataDirState::Ours,
-            has_program: true,
-            has_files_set_aside: false,
-            has_failed: false,
-            status,
-        })
+        Ok(ControllerState { data_dir: DataDirState::Ours, has_program: true, status, ..ControllerState::default() })
     }
 
     async fn read_release(&self, _: NodeId) -> Result<KafkaRelease, Failure> {
@@ -198,8 +192,24 @@ impl ControllerServers for FleetPorts<'_> {
         refuse("install")
     }
 
-    async fn restore(&self, _: NodeId, _: &ReplacedFiles) -> Result<(), Failure> {
-        refuse("restore")
+    async fn keep_files(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("keep_files")
+    }
+
+    async fn restore_kept_files(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("restore_kept_files")
+    }
+
+    async fn discard_kept_files(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("discard_kept_files")
+    }
+
+    async fn audition(&self, _: NodeId, _: &std::collections::BTreeSet<NodeId>) -> Result<(), Failure> {
+        refuse("audition")
+    }
+
+    async fn replace_program(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("replace_program")
     }
 
     async fn save_setup(&self, _: NodeId) -> Result<(), Failure> {

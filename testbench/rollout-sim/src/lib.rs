@@ -14,6 +14,8 @@ mod mishaps;
 mod operator;
 mod ports;
 mod rules;
+#[cfg(test)]
+mod update;
 mod world;
 
 pub use self::calm_cluster::CalmCluster;

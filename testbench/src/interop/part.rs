@@ -14,7 +14,7 @@ use super::hostile::ATTACKS;
 use super::kafka_tests::{self, KafkaTestsOptions};
 use super::kinds::KINDS;
 use super::online::{self, OnlineArgs};
-use super::rollout::{self, INSTALLATIONS, ROLLOUT, resolve_shapes};
+use super::rollout::{self, INSTALLATIONS, ROLLOUT, UPDATE, resolve_shapes};
 use super::{PartFindings, ScenarioOptions, configurations, differential, kafka_reads, offline, reads_kafka};
 
 #[derive(clap::Parser)]
@@ -62,6 +62,8 @@ pub(crate) enum InteropPart {
     },
     /// Type `migrate` and `rollback` on machines with ssh and systemd, which fail meanwhile; needs root
     Rollout(ScenarioOptions),
+    /// Begin a migration with the last release, and go on with this build; needs root
+    Update(ScenarioOptions),
 }
 
 impl InteropPart {
@@ -84,6 +86,7 @@ impl InteropPart {
             Self::Online(_) => "online",
             Self::ReadsKafka { .. } => "reads-kafka",
             Self::Rollout(_) => "rollout",
+            Self::Update(_) => "update",
         }
     }
 
@@ -102,6 +105,7 @@ impl InteropPart {
             Self::Installations(options) => INSTALLATIONS.choose(&resolve_shapes(options), quick),
             Self::Kinds(options) => KINDS.choose(options, quick),
             Self::Rollout(options) => ROLLOUT.choose(options, quick),
+            Self::Update(options) => UPDATE.choose(options, quick),
             Self::Configurations { names } => configurations::choose(names, quick).map(|_| Vec::new()),
             Self::Online(args) => args.check().map(|()| Vec::new()),
             _ => Ok(Vec::new()),
@@ -128,6 +132,7 @@ impl InteropPart {
             Self::Online(args) => online::run(lab, &args.runs().collect::<Vec<_>>()).await,
             Self::ReadsKafka { keep } => reads_kafka::run(lab, keep.as_deref()).await,
             Self::Rollout(options) => rollout::run(&ROLLOUT, lab, options, quick).await,
+            Self::Update(options) => rollout::run(&UPDATE, lab, options, quick).await,
         }
     }
 }

@@ -25,7 +25,7 @@ fn check_readable(folder: &Path) -> Result<(), Failure> {
     for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
         if path.extension().is_some_and(|extension| extension == "json")
             && let Err(error) = File::open(&path)
-            && error.kind() != ErrorKind::NotFound
+            && (error.kind() != ErrorKind::NotFound || path.is_symlink())
         {
             return Err(Failure::failed(format!("{} in your folder can't be read", path.display()))
                 .because(&error)
@@ -69,6 +69,10 @@ impl OperatorConsole for MachinePorts<'_> {
         self.interrupt.wait_until_requested().await;
     }
 
+    fn require_own_build(&self) -> Result<(), Failure> {
+        self.setup.folder.require_own_build()
+    }
+
     fn save_report(&self, page: &str) -> Result<String, Failure> {
         self.setup.folder.write_page(REPORT, page).map(|()| REPORT.to_owned())
     }
@@ -83,6 +87,7 @@ impl OperatorConsole for MachinePorts<'_> {
     }
 
     fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
-        self.setup.folder.read_nested(&format!("{CLIENTS}/{name}"))
+        // A record that can't be opened makes `save_client_record` fail.
+        self.setup.folder.read_nested(&format!("{CLIENTS}/{name}")).ok().flatten()
     }
 }

@@ -8,6 +8,7 @@ use deployment::ports::ServerPorts;
 use deployment::setup::MigrationSetup;
 use diagnostics::{ExitStatus, Failure};
 use metadata_core::foreign_text::PrintableText;
+use metadata_core::message_code::MessageCode;
 use preflight::SetupInspector;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use terminal::{InterruptSignal, Shell};
@@ -49,6 +50,10 @@ impl<'a> MachinePorts<'a> {
 
         let failure = match run.await {
             Err(failure) if failure.exit() == ExitStatus::AwaitsOperator => failure,
+            // The steps that undo a failed update come with its failure, so that no playbook tries the update again and again.
+            Err(failure) if self.setup.file.restarts_by_operator && failure.has_code(MessageCode::UpdateFailed) => {
+                failure
+            }
             result => return result,
         };
 

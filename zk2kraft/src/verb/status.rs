@@ -45,11 +45,13 @@ async fn print_stages(rollout: &Rollout<'_>, follows: bool, shell: &Shell) -> Ve
     let mut last_printed = Vec::new();
     loop {
         let survey = rollout.survey().await;
+        survey.controllers.refuse_unknown_builds()?;
         let mut lines = rollout.describe(&survey);
         let controller_check = survey.require_controller();
         let outcome = VerbOutcome::done()
             .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
             .field("stage", survey.stage())
+            .field("builds", survey.controllers.list_builds())
             .field("warning_codes", survey.list_warning_codes())
             .field("clients", survey.roll().map(|roll| &roll.clients))
             .field("can_be_undone", survey.controllers.can_be_undone());

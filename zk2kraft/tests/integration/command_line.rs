@@ -13,11 +13,13 @@ fn the_version_names_the_commit_of_a_clone() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     if root.join(".git").exists() {
         let head = Command::new("git").args(["rev-parse", "--short=8", "HEAD"]).current_dir(root).output().unwrap();
-        expected += &format!(" ({})", String::from_utf8(head.stdout).unwrap().trim());
+        expected += &format!(" ({}, ", String::from_utf8(head.stdout).unwrap().trim());
     }
 
     let version = Command::new(PROGRAM).arg("--version").output().unwrap();
-    assert_eq!(String::from_utf8(version.stdout).unwrap().trim(), expected);
+    let version = String::from_utf8(version.stdout).unwrap();
+    assert!(version.starts_with(&expected), "{version}");
+    version.trim().strip_prefix("zk2kraft ").unwrap().parse::<control_protocol::ProgramBuild>().unwrap();
 }
 
 #[test]

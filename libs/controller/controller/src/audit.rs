@@ -12,11 +12,15 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use control_protocol::roll::RollDirection;
-use control_protocol::{AuditEntry, ControlRequest};
+use control_protocol::{AuditEntry, ControlRequest, ProgramBuild};
 use data_directory::data_dir::AUDIT_FILE;
 use data_directory::hand_over::SET_ASIDE_DIR;
 use diagnostics::{Failure, run_blocking};
 use metadata_core::id::TimestampMs;
+use metadata_core::stored_format::{FormatVersion, UnreadableData};
+use serde::de::IgnoredAny;
+
+const FORMAT: FormatVersion = FormatVersion(1);
 
 /// The path of a data directory's audit log, before or after a hand-over.
 pub fn audit_log_path(data_dir: &Path) -> PathBuf {
@@ -31,24 +35,23 @@ pub fn audit_log_path(data_dir: &Path) -> PathBuf {
 pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
     let mut entries = BTreeMap::new();
     for file in files {
-        let unreadable = || {
+        let unreadable = |why: &UnreadableData| {
             Failure::failed(format!("the audit log {} can't be read", file.display()))
-                .next(format!("copy {AUDIT_FILE} from the controller's directory again"))
+                .because(why)
+                .next(why.choose_step(format!("copy {AUDIT_FILE} from the controller's directory again")))
         };
-        let bytes = fs::read(file).map_err(|error| unreadable().because(&error))?;
+        let bytes = fs::read(file).map_err(|error| unreadable(&UnreadableData::Inaccessible(error.to_string())))?;
         // After a power cut some file systems have zero bytes in place of what was last appended.
         for line in bytes.split(|byte| matches!(byte, b'\n' | b'\0')) {
-            match serde_json::from_slice::<AuditEntry>(line) {
-                Ok(entry) => {
-                    // A step is usually logged twice: without a result when it begins, and with one when it ends.
-                    let step = (entry.at_ms, entry.operator.clone(), entry.command.clone());
-                    let merged = entries.entry(step).or_insert_with(|| entry.clone());
-                    merged.result = merged.result.take().or(entry.result);
-                }
-                // The line is empty, or a crash or a full disk has cut it off.
-                Err(error) if error.is_eof() => {}
-                Err(error) => return Err(unreadable().because(&error)),
+            // The line is empty, or a crash or a full disk has cut it off.
+            if serde_json::from_slice::<IgnoredAny>(line).is_err_and(|error| error.is_eof()) {
+                continue;
             }
+            let entry: AuditEntry = FORMAT.parse_json(line).map_err(|why| unreadable(&why))?;
+            // A step is usually logged twice: without a result when it begins, and with one when it ends.
+            let step = (entry.at_ms, entry.operator.clone(), entry.command.clone());
+            let merged = entries.entry(step).or_insert_with(|| entry.clone());
+            merged.result = merged.result.take().or(entry.result);
         }
     }
     Ok(entries.into_values().collect())
@@ -80,6 +83,7 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         ControlRequest::SetDirection { direction: RollDirection::Back } => "begin to go back".to_owned(),
         ControlRequest::SetDirection { direction: RollDirection::Forward } => "call off the rollback".to_owned(),
         ControlRequest::RetireBroker { broker } => format!("retire broker {broker}"),
+        ControlRequest::Audition { .. } => format!("replace a controller, with zk2kraft {}", ProgramBuild::own()),
         ControlRequest::CallOffHandOver => "call off the hand-over".to_owned(),
         ControlRequest::Repair => "repair ZooKeeper".to_owned(),
         ControlRequest::AddVoter { id, .. } => format!("add voter {id}"),
@@ -127,7 +131,8 @@ impl AuditLog {
         let Some(command) = describe_request(request) else { return work.await };
         let at_ms = TimestampMs::from(SystemTime::now()).0;
         let operator = operator.unwrap_or_else(|| "unknown".to_owned());
-        let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None, roll_call: None };
+        let build = Some(ProgramBuild::own().clone());
+        let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None, build, roll_call: None };
         if let ControlRequest::AllowRestart { question, .. } = request {
             // Refusals are not logged, because `migrate` asks twice a second until it gets the permit.
             let permit = work.await?;
@@ -149,7 +154,7 @@ impl AuditLog {
     async fn append(&self, entry: &AuditEntry) {
         // The leading line break ends the previous line, in case a crash or a full disk has cut that off.
         let path = self.0.clone();
-        let line = format!("\n{}\n", serde_json::json!(entry));
+        let line = format!("\n{}\n", serde_json::json!(FORMAT.stamp(entry)));
         let written = run_blocking("the audit log was not written", move || {
             let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
             file.and_then(|mut file| file.write_all(line.as_bytes()).and_then(|()| file.sync_data()))
@@ -190,6 +195,8 @@ mod on_files {
         assert_eq!(results(), [(command(), Some("not yet".to_owned()))]);
         fs::write(&files[0], "broker.id=1").unwrap();
         read(&files).unwrap_err();
+        fs::write(&files[0], r#"{"version":2}"#).unwrap();
+        assert!(read(&files).unwrap_err().reasons()[0].contains("newer zk2kraft"));
     }
 
     #[tokio::test]

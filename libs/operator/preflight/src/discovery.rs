@@ -162,6 +162,7 @@ pub async fn write_setup(
     let mut draft = ControllerDraft::of(&machine.config, &jaas);
 
     let mut file = MigrationFile {
+        build: Some(control_protocol::ProgramBuild::own().clone()),
         cluster: String::new(),
         zookeeper: request.zookeeper.or(zookeeper_on_broker_host.clone()).unwrap_or_else(|| zookeeper.to_owned()),
         reach: request.reach,

@@ -21,7 +21,7 @@ impl Rollout<'_> {
     /// at the end.
     pub async fn migrate(&self, until: StageName) -> Result<ClusterSurvey, Failure> {
         let walked = self.walk_forwards(until).await;
-        self.conclude(walked).await
+        self.conclude(walked, until).await
     }
 
     /// Runs the stages that are due, up to `until`, and returns the last survey.
@@ -39,6 +39,8 @@ impl Rollout<'_> {
         {
             _ = self.run_stage(first, &survey).await?;
             survey = self.survey().await;
+        } else if survey.stage() == Some(StageName::Finish) {
+            self.run_unless_interrupted(self.update_after_hand_over(&survey)).await?;
         }
         if self.options.cancels_rollback && survey.direction() == RollDirection::Back {
             self.set_direction(RollDirection::Forward).await?;
@@ -100,6 +102,7 @@ impl Rollout<'_> {
 
     async fn show_first_survey(&self) -> Result<ClusterSurvey, Failure> {
         let survey = self.run_unless_interrupted(async { Ok(self.survey().await) }).await?;
+        survey.controllers.refuse_unknown_builds()?;
         self.show(&survey);
         Ok(survey)
     }
@@ -140,7 +143,7 @@ impl Rollout<'_> {
     /// failed.
     pub(crate) async fn add_outage(&self, failure: Failure) -> Failure {
         let Ok(survey) = self.run_unless_interrupted(async { Ok(self.survey().await) }).await else { return failure };
-        if survey.has_migration() != Ok(true) {
+        if survey.has_migration() != Ok(true) || survey.controllers.refuse_unknown_builds().is_err() {
             return failure;
         }
         let Err(outage) = survey.require_controller() else { return failure };
@@ -153,13 +156,21 @@ impl Rollout<'_> {
     }
 
     /// Ends a run. It has only succeeded if its last survey shows a controller, and no harm to the clients or brokers.
-    async fn conclude(&self, result: Result<ClusterSurvey, Failure>) -> Result<ClusterSurvey, Failure> {
+    async fn conclude(
+        &self,
+        result: Result<ClusterSurvey, Failure>,
+        until: StageName,
+    ) -> Result<ClusterSurvey, Failure> {
         let survey = match result {
             Ok(survey) => survey,
             Err(failure) => return Err(self.add_outage(failure).await),
         };
         self.show(&survey);
         survey.require_controller()?;
+        // An update must not seem to have failed because of what an earlier restart has done to a client.
+        if until == StageName::Controllers {
+            return Ok(survey);
+        }
         if let Some(roll) = survey.roll()
             && roll.direction == RollDirection::Forward
         {

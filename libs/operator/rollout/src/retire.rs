@@ -15,6 +15,7 @@ impl Rollout<'_> {
     /// takeover.
     pub async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
         let survey = self.survey().await;
+        survey.controllers.refuse_unknown_builds()?;
         let refusal = Failure::blocked(format!("broker {id} can't be retired"));
         let Some(state) = survey.brokers.get(&id) else {
             return Err(refusal

@@ -89,6 +89,7 @@ impl Rollout<'_> {
 
     async fn begin_rollback(&self) -> Result<ClusterSurvey, Failure> {
         let survey = self.survey().await;
+        survey.controllers.refuse_unknown_builds()?;
         self.show_towards(RollDirection::Back, &survey);
         let have_most_answered = survey.controllers.has_majority(|_| true);
         if !have_most_answered {
@@ -121,6 +122,9 @@ impl Rollout<'_> {
     /// runs have begun. After that no run can go forward, so the survey that this returns stays valid.
     async fn turn_back(&self) -> Result<ClusterSurvey, Failure> {
         let mut survey = self.begin_rollback().await?;
+        if self.update_for_rollback(&survey).await? {
+            survey = self.survey().await;
+        }
         if are_logs_unknown(&survey.controllers) {
             self.console.print_event("starting the controllers");
             let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);

@@ -1,7 +1,9 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
+use std::collections::BTreeMap;
+
 use control_protocol::roll::{RollDirection, RollPlace};
-use control_protocol::{RegisteredMode, StatusReport};
+use control_protocol::{ProgramBuild, RegisteredMode, StatusReport};
 use diagnostics::{Failure, labelled_lines};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -9,8 +11,9 @@ use metadata_core::message_code::MessageCode;
 use crate::broker_file::find_ignored_edits;
 use crate::port::{BrokerState, ControllerState, DataDirState};
 use crate::stages::list_stages;
+use crate::survey::SurveyedMachine;
 use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection};
-use crate::{ClusterSurvey, Rollout, StageName};
+use crate::{ClusterSurvey, ControllerSurvey, Rollout, StageName};
 
 /// The indentation of the lines below a stage.
 const INDENT: &str = "        ";
@@ -57,6 +60,13 @@ impl ClusterSurvey {
         codes.extend(
             self.controllers.select(is_down).iter().map(|machine| MessageCode::ControllerDown.about(&machine.host)),
         );
+        for machine in &self.controllers.machines {
+            if machine.has_kept_files() {
+                codes.push(MessageCode::UpdateUnfinished.about(&machine.host));
+            } else if machine.has_older_build() {
+                codes.push(MessageCode::ControllerOutdated.about(&machine.host));
+            }
+        }
         codes.extend(self.controllers.leader().iter().flat_map(|status| status.warning_codes.clone()));
         codes.extend(self.roll().iter().flat_map(|roll| roll.list_obstacle_codes()));
 
@@ -131,12 +141,32 @@ fn render_screen(
             lines.push(format!("on {} `{command}` says why it is down; `zk2kraft migrate` starts it", machine.host));
         }
     }
+    lines.extend(describe_builds(controllers));
     if let Some(leader) = controllers.leader() {
         lines.extend(describe_health(leader));
     } else if let Some(status) = controllers.newest_status()
         && let Some(why_none_leads) = &status.reason
     {
         lines.extend(labelled_lines("WAITING: ", why_none_leads));
+    }
+    lines
+}
+
+/// The builds on the controllers' machines, and whether an update is due.
+fn describe_builds(controllers: &ControllerSurvey) -> Vec<String> {
+    let mut hosts_by_build = BTreeMap::<String, Vec<&str>>::new();
+    for (host, build) in controllers.list_builds() {
+        hosts_by_build.entry(build.to_string()).or_default().push(host);
+    }
+    let mut lines =
+        Vec::from_iter(hosts_by_build.iter().map(|(build, hosts)| format!("build {build} is on {}", hosts.join(", "))));
+    if controllers.machines.iter().any(SurveyedMachine::has_kept_files) {
+        lines.push("WARNING: an update of the controllers is unfinished: `zk2kraft migrate --until controllers` goes on with it".to_owned());
+    } else if controllers.machines.iter().any(SurveyedMachine::has_older_build) {
+        lines.push(format!(
+            "this program is the newer {}: `zk2kraft migrate --until controllers` updates the machines",
+            ProgramBuild::own()
+        ));
     }
     lines
 }

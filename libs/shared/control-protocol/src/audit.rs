@@ -4,6 +4,7 @@ use std::fs;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ProgramBuild;
 use crate::verdict::RollCall;
 
 /// A step that an operator asked for.
@@ -19,6 +20,8 @@ pub struct AuditEntry {
     pub brokers: Vec<i32>,
     /// `done`, `permitted` for a restart, or what failed; `None` if the controller has not seen the end.
     pub result: Option<String>,
+    /// The build that has written the entry. Release 0.1.0 has not recorded it.
+    pub build: Option<ProgramBuild>,
     /// What the operator was shown of the clients. Only the command line writes such entries, for the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll_call: Option<RollCall>,

@@ -12,7 +12,8 @@ use tokio::time::timeout;
 
 use crate::audit::operator;
 use crate::message::{
-    ANSWER_BYTES_MAX, ControlRequest, ControlResponse, RequestProgress, SignedRequest, from_line, to_line,
+    ANSWER_BYTES_MAX, ControlRequest, ControlResponse, RequestProgress, SignedRequest, describe_unreadable, from_line,
+    to_line,
 };
 use crate::socket;
 
@@ -125,9 +126,12 @@ pub async fn ask_over<T: DeserializeOwned>(
             progress(report.clone());
         }
         if let Some(result) = answer.into_result() {
-            return serde_json::from_value(result?).map_err(|_| {
-                let unread = Failure::failed("the controller's answer can't be read");
-                unread.next("use the same version of zk2kraft on both sides").into()
+            return serde_json::from_value(result?).map_err(|error| {
+                // Other errors quote a value, which may be a secret.
+                let error = error.to_string();
+                let reason =
+                    if error.starts_with("missing field") { error } else { "a field has another type".to_owned() };
+                describe_unreadable("the controller's answer can't be read", reason).into()
             });
         }
     }

@@ -9,6 +9,7 @@
 //! can use them without building a controller. [`roll`] has those for restarts, and [`verdict`] those about clients.
 
 mod audit;
+mod build;
 mod client;
 mod finalize;
 mod hand_over;
@@ -27,6 +28,7 @@ pub mod verdict;
 mod verify;
 
 pub use self::audit::{AuditEntry, operator};
+pub use self::build::{InvalidBuild, ProgramBuild};
 pub use self::client::{NoAnswer, ask, ask_over, connect, is_held};
 pub use self::finalize::{FinalizeChecks, FinalizeReport};
 pub use self::hand_over::{HandOverOptions, HandOverOutcome, HandOverReport};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use diagnostics::{AcceptedFindings, Failure, FailureFields, NextStep};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,8 +13,7 @@ use serde_json::Value;
 use crate::TakeoverRequest;
 use crate::roll::{RollDirection, RollQuestion};
 
-/// The version of this protocol. Controller and client come from the same build, or nearly so; another version is
-/// refused.
+/// The version of this protocol. Another one is refused.
 const VERSION: u32 = 1;
 
 /// Longest request, including its line end, in bytes.
@@ -87,6 +87,11 @@ pub enum ControlRequest {
         /// The broker's id.
         broker: NodeId,
     },
+    /// Take the leadership, to show that these brokers work with this controller's new files. Give it up if one does not.
+    Audition {
+        /// The brokers that worked with the controllers before. Without any, the request is only recorded.
+        brokers: BTreeSet<NodeId>,
+    },
     /// Make a change.
     #[cfg(feature = "test-requests")]
     Change {
@@ -130,7 +135,6 @@ pub enum ControlRequest {
         /// Whether to check only that it is possible, without handing over.
         dry_run: bool,
         /// What the operator accepts.
-        #[serde(default)]
         accepted: AcceptedFindings,
     },
     /// Call off a hand-over that was begun and is not done.
@@ -173,6 +177,7 @@ impl ControlRequest {
             #[cfg(feature = "test-requests")]
             Self::Change { .. } => true,
             Self::TakeOver { .. }
+            | Self::Audition { .. }
             | Self::AllowRestart { .. }
             | Self::ReserveRestart { .. }
             | Self::ReturnPermits { .. }
@@ -326,11 +331,7 @@ pub fn to_line(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
 /// # Errors
 /// The line is not such a message, or has another version.
 pub fn from_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Failure> {
-    let invalid_message = |reason: String| {
-        Failure::failed("this is not a message of the control protocol")
-            .why(reason)
-            .next("use the same version of zk2kraft on both sides")
-    };
+    let invalid_message = |reason: String| describe_unreadable("this is not a message of the control protocol", reason);
 
     let value: Value = serde_json::from_slice(line)
         .map_err(|error| invalid_message(format!("not JSON: {:?} at column {}", error.classify(), error.column())))?;
@@ -344,4 +345,12 @@ pub fn from_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Failure> {
     message
         .map(|versioned| versioned.message)
         .map_err(|_| invalid_message("its fields are not those of version 1".to_owned()))
+}
+
+/// The failure for a message that has arrived, and can't be read.
+pub(crate) fn describe_unreadable(what: &str, reason: String) -> Failure {
+    Failure::failed(what)
+        .why(reason)
+        .next("compare `zk2kraft --version` on both sides: the newer build can update the controllers")
+        .with_code(MessageCode::AnswerUnreadable)
 }

@@ -86,7 +86,6 @@ pub struct RollbackReport {
     /// The first few partitions whose znode version differs from their partition epoch, a sentence for each.
     pub restart: Vec<String>,
     /// Topics that were marked for deletion and stay, because their marks were, or are to be, removed.
-    #[serde(default)]
     pub marked_for_deletion: Vec<String>,
     /// Brokers in `/brokers/ids`.
     pub alive: Vec<i32>,
@@ -95,20 +94,15 @@ pub struct RollbackReport {
     /// Brokers that run in KRaft mode: as long as there are any, a rollback is refused.
     pub in_kraft_mode: Vec<i32>,
     /// Brokers whose restart no controller has seen: as long as they run, a rollback is refused.
-    #[serde(default)]
     pub unseen_restarts: Vec<i32>,
     /// Brokers that may still have replicas of deleted topics, each with the names of those topics, if they are known.
-    #[serde(default)]
     pub leftover_replicas: BTreeMap<i32, BTreeSet<String>>,
     /// Whether an earlier run had begun or finished the rollback. In that case replicas of deleted topics can be left
     /// only if that run was forced despite the brokers.
-    #[serde(default)]
     pub was_begun_before: bool,
     /// Empty topics that were created to test a broker, and that the rollback has left in ZooKeeper.
-    #[serde(default)]
     pub leftover_topics: Vec<String>,
     /// Topics that brokers created meanwhile with replicas on a controller, and that the rollback has moved to brokers.
-    #[serde(default)]
     pub repaired_topics: BTreeSet<String>,
     /// The broker that is the controller now.
     pub elected: Option<i32>,

@@ -10,12 +10,14 @@ use migration::DriverState;
 use serde::{Deserialize, Serialize};
 
 use crate::roll::{RollDirection, RollObstacle};
-use crate::{BrokerModes, QuorumReport, state_names};
+use crate::{BrokerModes, ProgramBuild, QuorumReport, state_names};
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
 pub const WARNINGS_MAX: usize = 100;
 
 /// The state of a controller, as `status` shows it.
+///
+/// An update needs the status of the old controllers, so a field that an earlier release lacks must be optional.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct StatusReport {
     /// The driver's state; `None` when no process holds the data directory.
@@ -27,14 +29,12 @@ pub struct StatusReport {
     /// Why the migration does not go on, if it does not.
     pub reason: Option<String>,
     /// What an operator can do about `reason`, beyond what that says.
-    #[serde(default)]
     pub remedies: Vec<NextStep>,
     /// The latest decision of the decision table; `None` unless this controller leads.
     pub decision: Option<String>,
     /// What an operator should repair although the migration goes on.
     pub warnings: Vec<String>,
     /// The codes of those warnings that have one.
-    #[serde(default)]
     pub warning_codes: Vec<String>,
     /// When this state, or the reason for staying in it, began, in milliseconds since 1970.
     pub since_ms: Option<i64>,
@@ -57,6 +57,8 @@ pub struct StatusReport {
     pub data_dir: String,
     /// The id of the process that holds the data directory.
     pub process: Option<u32>,
+    /// The build of that process. Release 0.1.0 does not report it.
+    pub build: Option<ProgramBuild>,
     /// ZooKeeper's connect string.
     pub zookeeper: Option<String>,
     /// The log's metadata version, once it has one.
@@ -86,11 +88,9 @@ pub struct StatusReport {
     /// How many such things there are, listed or not.
     pub held_back_count: u64,
     /// What old tools have requested in ZooKeeper and is not carried out; empty unless this controller dual-writes.
-    #[serde(default)]
     pub ignored_requests: Vec<IgnoredRequestReport>,
     /// The client requests that this controller has refused, and those that Kafka 4 will refuse. Each controller has
     /// its own totals.
-    #[serde(default)]
     pub client_requests: ClientRequestCounts,
     /// How often this process found that another client had written where it was about to write.
     pub foreign_writes: u64,
@@ -107,20 +107,15 @@ pub struct StatusReport {
     /// The brokers in `/brokers/ids`.
     pub brokers: Vec<BrokerReport>,
     /// How far the restarts of the brokers are.
-    #[serde(default)]
     pub modes: BrokerModes,
     /// Whether the takeover of the controller role may still be undone, because it is a trial or has not been shown to
     /// work yet. A broker would then become the controller again.
-    #[serde(default)]
     pub taking_over: bool,
     /// Whether that takeover is a trial.
-    #[serde(default)]
     pub on_trial: bool,
     /// Whether the cluster is being migrated or rolled back.
-    #[serde(default)]
     pub direction: RollDirection,
     /// Whether a rollback or a hand-over has closed the log, so that no broker is served.
-    #[serde(default)]
     pub sealed: bool,
     /// How each live broker in ZooKeeper mode is served, as measured; `None` unless this controller leads and
     /// everything is copied.
@@ -128,7 +123,6 @@ pub struct StatusReport {
     /// Brokers that are not ready for the migration, or that have warnings.
     pub unready: Vec<UnreadyReport>,
     /// Whether `reason` says no more than `unready` does.
-    #[serde(default)]
     pub waits_for_brokers: bool,
     /// Brokers that no controller serves.
     pub unserved_brokers: Vec<i32>,

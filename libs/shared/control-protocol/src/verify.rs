@@ -52,15 +52,12 @@ pub struct VerifyReport {
     /// The first znodes that differ, by path.
     pub differences: Vec<DifferenceReport>,
     /// Paths of znodes that could not be compared, because brokers kept changing them. They are in none of the counts.
-    #[serde(default)]
     pub changing: Vec<String>,
     /// Paths under Kafka's roots that are not recognized.
     pub unknown: Vec<String>,
     /// Paths of requests that old tools have left, and that are not carried out.
-    #[serde(default)]
     pub ignored_requests: Vec<String>,
     /// What the image holds and ZooKeeper can't.
-    #[serde(default)]
     pub unrepresentable: Vec<String>,
 }
 

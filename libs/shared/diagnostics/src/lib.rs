@@ -192,6 +192,11 @@ impl Failure {
         serde_json::from_value(codes).unwrap_or_default()
     }
 
+    /// Whether it has exactly this code.
+    pub fn has_code(&self, code: impl fmt::Display) -> bool {
+        self.list_codes().contains(&code.to_string())
+    }
+
     /// Puts `what` before the rest, as the context of the failure: the old `what` becomes the first reason.
     #[must_use]
     pub fn while_doing(mut self, what: impl Into<String>) -> Self {

@@ -97,6 +97,26 @@ async fn a_leader_passes_its_leadership_to_a_voter_that_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_member_can_take_the_leadership_and_has_all_that_was_acknowledged() {
+    let quorum = Quorum::of_three().await;
+    for (round, id) in (0..).zip(ids(&[3002, 3000, 3001])) {
+        let (leader, epoch) = quorum.leader().await;
+        quorum.reaches(make_topics(&leader, epoch, round..round + 1).await).await;
+        let (_, candidate) = quorum.logs().find(|(member, _)| *member == id).unwrap();
+        assert!(candidate.take_leadership().await && has_topic(candidate, round));
+        assert_eq!(candidate.quorum().leader, Some(id));
+        if leader.options().node_id != id {
+            let mut leadership = leader.wait_for_leadership(None).await.unwrap();
+            while leadership.active {
+                leadership = leader.wait_for_leadership(Some(leadership)).await.unwrap();
+            }
+        }
+    }
+    let mut quorum = quorum;
+    quorum.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_follower_that_is_cut_off_starts_no_epoch() {
     let mut quorum = Quorum::of_three().await;
     let (leader, epoch) = quorum.leader().await;

@@ -62,12 +62,17 @@ fn require_success(typed: &str, output: io::Result<Output>) -> Result<String, Fa
 impl LabMachines {
     /// Starts a cluster with these words of `lab.sh up`, and gives the operator this build of zk2kraft.
     pub(super) async fn start(words: &[&str], program: &Path) -> Result<Self, Failure> {
-        let program = std::path::absolute(program).map_err(Failure::from_error)?;
         let machines = Self { sockets: TempDir::with_prefix("lab-").map_err(Failure::from_error)? };
         machines.call(&["start-cluster"], words).await?;
-        machines.call(&["install"], &[&program.to_string_lossy()]).await?;
+        machines.install(program).await?;
         machines.call(&["forward"], &[&machines.sockets.path().to_string_lossy()]).await?;
         Ok(machines)
+    }
+
+    /// Gives the operator this build of zk2kraft.
+    pub async fn install(&self, program: &Path) -> Result<(), Failure> {
+        let program = std::path::absolute(program).map_err(Failure::from_error)?;
+        self.call(&["install"], &[&program.to_string_lossy()]).await.map(drop)
     }
 
     pub(super) fn network(&self) -> ForwardedNetwork {

@@ -1,5 +1,6 @@
 //! The controllers' machines.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -8,12 +9,14 @@ use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use rollout::port::DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles, ReplacedFiles};
+use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
 use tokio::time::{Instant, sleep};
 
 use super::SimPorts;
 use crate::RolloutRule;
-use crate::world::{CONTROLLER_IDS, LogPhase, SimController, SimWorld, TICK, fail_fixably, name_host};
+use crate::world::{
+    BuildFault, CONTROLLER_IDS, LogPhase, SimBuild, SimController, SimWorld, TICK, fail_fixably, name_host,
+};
 
 pub(super) fn require(is_met: bool, otherwise: &str) -> Result<(), Failure> {
     if is_met { Ok(()) } else { Err(fail_fixably(otherwise)) }
@@ -31,6 +34,15 @@ fn inspect(id: NodeId, question: fn(&SimController) -> bool) -> impl FnOnce(&mut
     move |world| Ok(question(world.reach_controller(id.0)?))
 }
 
+fn is_outdated(machine: &SimController) -> bool {
+    !machine.has_program || machine.build != SimBuild::Own
+}
+
+fn install_program(machine: &mut SimController) {
+    machine.has_program = true;
+    machine.build = SimBuild::Own;
+}
+
 #[async_trait(?Send)]
 impl ControllerServers for SimPorts<'_> {
     fn list_controllers(&self) -> Vec<(NodeId, String)> {
@@ -43,10 +55,20 @@ impl ControllerServers for SimPorts<'_> {
 
     async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure> {
         self.call("read_state", |world| {
-            let SimController { data_dir, has_program, has_files_set_aside, .. } = *world.reach_controller(id.0)?;
-            let status =
-                world.quorum.machines[&id.0].runs().then(|| world.report_status(id.0).map(Box::new)).transpose()?;
-            Ok(ControllerState { data_dir, has_program, has_files_set_aside, has_failed: false, status })
+            world.reach_controller(id.0)?;
+            let machine = &world.quorum.machines[&id.0];
+            machine.build.name().refuse_if_newer(&name_host(id.0))?;
+            let answers = machine.runs() && !machine.is_silent;
+            Ok(ControllerState {
+                data_dir: machine.data_dir,
+                has_program: machine.has_program,
+                build: machine.has_program.then(|| machine.build.name()),
+                has_kept_files: machine.kept_build.is_some(),
+                has_files_set_aside: machine.has_files_set_aside,
+                has_failed: machine.is_started && machine.has_fault(BuildFault::Crashes),
+                is_silent: machine.runs() && machine.is_silent,
+                status: answers.then(|| world.report_status(id.0).map(Box::new)).transpose()?,
+            })
         })
         .await
     }
@@ -54,7 +76,7 @@ impl ControllerServers for SimPorts<'_> {
     async fn find_outdated(&self, id: NodeId) -> Result<OutdatedFiles, Failure> {
         self.call("find_outdated", |world| {
             Ok(OutdatedFiles {
-                paths: Vec::from_iter((!world.reach_controller(id.0)?.has_program).then(|| "program".to_owned())),
+                paths: Vec::from_iter(is_outdated(world.reach_controller(id.0)?).then(|| "program".to_owned())),
                 ..OutdatedFiles::default()
             })
         })
@@ -62,14 +84,59 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn install(&self, id: NodeId, _: &OutdatedFiles) -> Result<(), Failure> {
-        self.change("install", inspect(id, |machine| !machine.has_program), move |world| {
-            world.reach_controller(id.0).map(|machine| machine.has_program = true)
+        self.change("install", inspect(id, is_outdated), move |world| world.reach_controller(id.0).map(install_program))
+            .await
+    }
+
+    async fn keep_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.change("keep_files", inspect(id, |machine| machine.kept_build.is_none()), move |world| {
+            world.reach_controller(id.0).map(|machine| _ = machine.kept_build.get_or_insert(machine.build))
         })
         .await
     }
 
-    async fn restore(&self, id: NodeId, _: &ReplacedFiles) -> Result<(), Failure> {
-        self.call("restore", |world| world.reach_controller(id.0).map(drop)).await
+    async fn restore_kept_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.change("restore_kept_files", inspect(id, |_| true), move |world| {
+            world.reach_controller(id.0)?.is_started = false;
+            world.quorum.advance();
+            // This takes no virtual time, so an outage could not be seen otherwise.
+            if world.quorum.phase > LogPhase::Waiting && !world.has_controller() {
+                world.violate(RolloutRule::NoBrokerIsStranded, format!("the majority needed controller {id}"));
+            }
+            let machine = world.reach_controller(id.0)?;
+            machine.build = machine.kept_build.unwrap_or(machine.build);
+            machine.is_started = true;
+            Ok(())
+        })
+        .await
+    }
+
+    async fn discard_kept_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.change("discard_kept_files", inspect(id, |machine| machine.kept_build.is_some()), move |world| {
+            world.reach_controller(id.0).map(|machine| machine.kept_build = None)
+        })
+        .await
+    }
+
+    async fn audition(&self, id: NodeId, brokers: &BTreeSet<NodeId>) -> Result<(), Failure> {
+        self.call("audition", |world| {
+            let machine = world.reach_controller(id.0)?;
+            require(machine.runs() && machine.build == SimBuild::Own, "it does not understand the request")?;
+            if brokers.is_empty() {
+                return Ok(());
+            }
+            require(!machine.has_fault(BuildFault::ServesNoBroker), "the brokers don't work with it")?;
+            world.quorum.leader = Some(id.0);
+            Ok(())
+        })
+        .await
+    }
+
+    async fn replace_program(&self, id: NodeId) -> Result<(), Failure> {
+        self.change("replace_program", inspect(id, is_outdated), move |world| {
+            world.reach_controller(id.0).map(install_program)
+        })
+        .await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {

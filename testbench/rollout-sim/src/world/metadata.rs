@@ -2,7 +2,7 @@
 
 use control_protocol::roll::{DualWriteState, RollDirection, RollObstacle, RollPlace, RollQuestion, RollReport};
 use control_protocol::verdict::AwaitedEvidence;
-use control_protocol::{BrokerModes, MemberReport, QuorumReport, StatusReport};
+use control_protocol::{BrokerModes, MemberReport, QuorumReport, ServedReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage};
@@ -122,6 +122,10 @@ impl SimWorld {
             log_end_offset: phase as i64,
             modes: BrokerModes::of(&self.build_image()?),
             direction: if quorum.has_log(id) { quorum.ledger.direction() } else { RollDirection::Forward },
+            build: Some(quorum.machines[&id].build.name()),
+            served: Some(
+                self.list_in_zookeeper().into_iter().map(|id| ServedReport { id, ..ServedReport::default() }).collect(),
+            ),
             quorum: Some(QuorumReport {
                 leader,
                 epoch: 1,

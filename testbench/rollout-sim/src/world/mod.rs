@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use self::broker::BrokerRegistration;
 pub(crate) use self::broker::{OutcomeSlot, ProcessMode, SimBroker};
 pub(crate) use self::fault::MachineFault;
-pub(crate) use self::quorum::{CONTROLLER_IDS, LogPhase, SimController, SimQuorum};
+pub(crate) use self::quorum::{BuildFault, CONTROLLER_IDS, LogPhase, SimBuild, SimController, SimQuorum};
 use crate::ports::CallFault;
 use crate::rules::{RolloutRule, RuleViolation, SuccessClaim};
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use control_protocol::ProgramBuild;
 use restart_control::roll::{PermitRenewals, RollLedger};
 use rollout::port::DataDirState::{self, Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
 
@@ -17,6 +18,32 @@ pub(crate) enum LogPhase {
     HandedOver,
 }
 
+/// The program on a machine, compared with the one that the operator runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(test), expect(dead_code, reason = "only the tests of updates have other builds"))]
+pub(crate) enum SimBuild {
+    Older,
+    Own,
+    Newer,
+}
+
+impl SimBuild {
+    pub(crate) fn name(self) -> ProgramBuild {
+        let other = match self {
+            Self::Older => "0.0.1".parse().ok(),
+            Self::Own => None,
+            Self::Newer => "99.0.0".parse().ok(),
+        };
+        other.unwrap_or_else(|| ProgramBuild::own().clone())
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BuildFault {
+    Crashes,
+    ServesNoBroker,
+}
+
 pub(crate) struct SimController {
     pub(crate) is_off: bool,
     pub(crate) is_dead: bool,
@@ -24,6 +51,13 @@ pub(crate) struct SimController {
     /// The number of the log that it follows, and the last phase that it has heard of.
     pub(crate) log: Option<(u32, LogPhase)>,
     pub(crate) has_program: bool,
+    pub(crate) build: SimBuild,
+    /// The program from before an unfinished update.
+    pub(crate) kept_build: Option<SimBuild>,
+    /// What the operator's build does on this machine.
+    pub(crate) own_build_fault: Option<BuildFault>,
+    /// Whether its controller works, and does not answer the operator.
+    pub(crate) is_silent: bool,
     pub(crate) has_files_set_aside: bool,
     /// Whether our controller runs whenever the machine does.
     pub(crate) is_started: bool,
@@ -38,13 +72,21 @@ impl SimController {
         data_dir: Absent,
         log: None,
         has_program: false,
+        build: SimBuild::Own,
+        kept_build: None,
+        own_build_fault: None,
+        is_silent: false,
         has_files_set_aside: false,
         is_started: false,
         is_armed: false,
     };
 
     pub(crate) fn runs(&self) -> bool {
-        !self.is_off && self.is_started && self.data_dir == Ours
+        !self.is_off && self.is_started && self.data_dir == Ours && !self.has_fault(BuildFault::Crashes)
+    }
+
+    pub(crate) fn has_fault(&self, fault: BuildFault) -> bool {
+        self.build == SimBuild::Own && self.own_build_fault == Some(fault)
     }
 
     pub(crate) fn set_log_aside(&mut self) {

@@ -11,8 +11,8 @@ use cluster::lab::{RolloutSite, SharedCluster, find_obstacle};
 use cluster::{InteropLab, ScenarioRun};
 use diagnostics::Failure;
 
-pub(super) use self::cases::ROLLOUT;
 use self::cases::RolloutStory;
+pub(super) use self::cases::{ROLLOUT, UPDATE};
 pub(super) use self::installations::{INSTALLATIONS, resolve_shapes};
 use super::scenario::ScenarioCatalog;
 use super::{PartFindings, ScenarioOptions};

@@ -272,6 +272,11 @@ impl BrokerService {
             .await;
     }
 
+    /// How long a broker may send no heartbeat before it is fenced.
+    pub fn broker_session(&self) -> Duration {
+        self.options.broker_session
+    }
+
     /// Deletes the topics that were created for the proof, before the brokers get their own controller back. If that
     /// fails they stay, empty, until the next takeover.
     pub async fn abandon_proof(&self) {

@@ -43,6 +43,7 @@ impl ControlHandler for Echo {
             ControlRequest::Rollback { .. }
             | ControlRequest::HandOver { .. }
             | ControlRequest::CallOffHandOver
+            | ControlRequest::Audition { .. }
             | ControlRequest::Repair => Ok(Value::Null),
             ControlRequest::Verify { .. } => {
                 Err(Failure::blocked("can't verify").why("one").why("two").next("wait").field("n", 7))

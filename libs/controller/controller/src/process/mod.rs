@@ -1,6 +1,7 @@
 //! The controller itself: what it consists of, its start and its stop. Each module here has the methods for one job, and no module
 //! outside knows [`Controller`].
 
+mod audition;
 mod end;
 mod hand_over;
 mod metrics;
@@ -18,6 +19,7 @@ mod wiring;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use broker_service::serve::{BrokerServer, BrokerService};
 use broker_service::write::{MetadataWriter, WriteLocks};
@@ -144,6 +146,7 @@ pub struct Controller {
     settings_check: Option<Arc<SettingsCheck>>,
     /// The direction of the roll, and the open permits to restart brokers.
     ledger: Arc<LedgerKeeper>,
+    has_passed_audition: AtomicBool,
     /// The clients of `/metrics` that a hand-over waits for.
     scrapers: ScraperTracker,
     /// The Apache Kafka controller that would replace this one.

@@ -37,6 +37,7 @@ impl ControlHandler for Controller {
             ControlRequest::SetDirection { direction } => to_value(self.set_direction(direction).await?),
             ControlRequest::RetireBroker { broker } => to_value(self.retire_broker(broker).await?),
             ControlRequest::BeforeRestart { broker } => to_value(self.prepare_restart(broker).await?),
+            ControlRequest::Audition { brokers } => to_value(self.audition(&brokers).await?),
             #[cfg(feature = "test-requests")]
             ControlRequest::Change { change } => {
                 // The error of the decoder is left out, because it may quote a secret.

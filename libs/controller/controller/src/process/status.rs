@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 use broker_registry::ClaimReadiness;
 use control_protocol::roll::RollObstacle;
 use control_protocol::{
-    BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, HealthReport, ServedReport, StatusReport,
-    SyncedReport, UnreadyReport,
+    BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, HealthReport, ProgramBuild, ServedReport,
+    StatusReport, SyncedReport, UnreadyReport,
 };
 use data_directory::hand_over::HandOverRecord;
 use diagnostics::{NextStep, OperatorAction, list_repair_steps};
@@ -108,6 +108,7 @@ impl Controller {
             node_id: self.data_dir.node_id.0,
             data_dir: self.data_dir.path.display().to_string(),
             process: Some(std::process::id()),
+            build: Some(ProgramBuild::own().clone()),
             zookeeper: Some(self.connector.describe()),
             metadata_version: image.features().metadata_version().map(|version| version.to_string()),
             log_end_offset: end.end_offset.0,

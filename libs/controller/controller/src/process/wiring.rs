@@ -202,6 +202,7 @@ impl ControllerBuilder {
             end_conditions,
             settings_check: self.settings_check,
             ledger: self.ledger,
+            has_passed_audition: false.into(),
             scrapers: ScraperTracker::default(),
             successor: self.options.successor,
             settings: self.options.settings,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use control_protocol::{ControlRequest, HealthReport, RequestProgress, StatusReport, TakeoverReport};
 use diagnostics::{ExitStatus, Failure};
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use metadata_core::message_code::MessageCode;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
@@ -78,9 +79,13 @@ impl ControllerClient {
         }
 
         let mut reasons = Vec::new();
+        let mut unreadable = None;
         // Return as soon as the leader has answered, because a machine that is off would keep us waiting.
         while let Some((status, controller)) = statuses.next().await {
             let host = controller.host();
+            if let Ok(StatusReport { build: Some(build), .. }) = &status {
+                build.refuse_if_newer(host)?;
+            }
             match status {
                 Ok(status) if status.cluster_id != self.file.cluster => {
                     return Err(self
@@ -91,8 +96,15 @@ impl ControllerClient {
                     return Ok(controller);
                 }
                 Ok(status) => reasons.push(format!("{host}: controller {} does not lead", status.node_id)),
+                Err(failure) if failure.has_code(MessageCode::AnswerUnreadable) => {
+                    unreadable = Some(failure.while_doing(format!("on {host}")));
+                }
                 Err(failure) => reasons.push(format!("{host}: {failure}")),
             }
+        }
+        // That controller may well lead.
+        if let Some(failure) = unreadable {
+            return Err(failure);
         }
 
         reasons.sort();

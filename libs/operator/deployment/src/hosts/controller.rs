@@ -1,11 +1,11 @@
 //! A controller's machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::SystemTime;
 
 use checks::{CheckOccasion, ClusterFacts, FactSource, MachineFacts, MachineFault, check_part, refuse};
-use control_protocol::ControlRequest;
+use control_protocol::{ControlRequest, ProgramBuild};
 use data_directory::hand_over::HandOverRecord;
 use data_directory::rollback_seal::RollbackSeal;
 use diagnostics::{Failure, Severity, failure_of_object};
@@ -16,8 +16,9 @@ use kafka_log::FoundQuorumState;
 use launch::{list_sandbox_lines, render_lines};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use metadata_core::shell_command;
-use rollout::port::{ControllerState, DataDirState, OutdatedFiles, ReplacedFiles};
+use rollout::port::{ControllerState, DataDirState, OutdatedFiles};
 use serde_json::Value;
 
 use super::inspection::{
@@ -51,31 +52,36 @@ impl OwnProgram {
     }
 }
 
-fn classify_data_dir(output: &ScriptOutput) -> DataDirState {
-    let json = |name| output.bytes(name).unwrap_or_default();
-    // Whether Kafka's controllers have elected a leader since the hand-over.
-    let has_kafka_elected_leader = || {
-        let hand_over = serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?;
-        let quorum_state = FoundQuorumState::parse(&output.text("quorum-state")).ok()?;
-        Some(quorum_state.leader.is_some() && quorum_state.leader_epoch.0 > hand_over.epoch)
-    };
-    let has_our_log = output.has("raft");
-    let is_our_log_set_aside = output.has("raft-set-aside");
-    let is_rolled_back = serde_json::from_slice::<RollbackSeal>(json("rollback")).is_ok_and(|seal| seal.is_done());
+/// Whether Kafka's controllers have elected a leader since the hand-over. `place` names the data directory.
+fn has_kafka_elected_leader(output: &ScriptOutput, place: &str) -> Result<bool, Failure> {
+    let Some(quorum_state) = output.bytes("quorum-state") else { return Ok(false) };
+    let record = output.bytes("hand-over").unwrap_or_default();
+    let hand_over = HandOverRecord::parse(record, format_args!("{place}/before-hand-over/hand-over.json"), true)?;
+    let quorum_state = FoundQuorumState::parse(&String::from_utf8_lossy(quorum_state)).map_err(|why| {
+        Failure::failed(format!("{place}/__cluster_metadata-0/quorum-state can't be read"))
+            .why(why.to_string())
+            .next("see the log of Kafka's controller there, which writes that file")
+    })?;
+    Ok(quorum_state.leader.is_some() && quorum_state.leader_epoch.0 > hand_over.epoch)
+}
 
-    if is_rolled_back {
+fn classify_data_dir(output: &ScriptOutput, place: &str) -> Result<DataDirState, Failure> {
+    let seal = output.bytes("rollback").map(|json| RollbackSeal::parse(json, format_args!("{place}/rollback.json")));
+    let is_our_log_set_aside = output.has("raft-set-aside");
+
+    Ok(if seal.transpose()?.is_some_and(|seal| seal.is_done()) {
         DataDirState::RolledBack
-    } else if has_our_log {
+    } else if output.has("raft") {
         DataDirState::Ours
     } else if !output.has("kafka-file") {
         if is_our_log_set_aside { DataDirState::HandedOver } else { DataDirState::Absent }
     } else if !output.has("kafka-runs") {
         DataDirState::KafkaStopped
-    } else if is_our_log_set_aside && has_kafka_elected_leader() != Some(true) {
+    } else if is_our_log_set_aside && !has_kafka_elected_leader(output, place)? {
         DataDirState::KafkaStarted
     } else {
         DataDirState::KafkaInCharge
-    }
+    })
 }
 
 /// The result of one run of `kafka-features.sh`.
@@ -129,6 +135,7 @@ impl<'a> ControllerHost<'a> {
             .with("named_java", file.brokers.java.as_deref().unwrap_or_default())
             .with("kafka_file", file.controllers.kafka_file(*id))
             .with("own_file", self.own_file())
+            .with("kept_files", self.locate_kept_files())
             .with("service", service)
     }
 
@@ -148,12 +155,17 @@ impl<'a> ControllerHost<'a> {
     }
 
     /// # Errors
-    /// The machine can't be reached, or its data directory belongs to another cluster or controller.
+    /// The machine can't be reached, it has a newer build, its data directory belongs to another cluster or controller,
+    /// or a file or the controller's answer can't be read.
     pub async fn read_state(&self) -> Result<ControllerState, Failure> {
         let controller = RemoteController::new(self.file, self.id, self.host());
         let reading = self.call("read the controller's state", shell_command!("read_state"));
         let (output, status) = tokio::join!(reading, controller.ask(&ControlRequest::Status));
         let output = output?;
+        let build = self.parse_build(&output.text("version"))?;
+        if let Some(build) = &build {
+            build.refuse_if_newer(self.host())?;
+        }
 
         let data_dir = format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id));
         if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
@@ -167,19 +179,55 @@ impl<'a> ControllerHost<'a> {
             }
         }
 
-        let data_dir = classify_data_dir(&output);
+        let data_dir = classify_data_dir(&output, &data_dir)?;
+        let status = match status {
+            // A controller still answers for a moment after its work has ended.
+            _ if data_dir != DataDirState::Ours => None,
+            Ok(status) => Some(status),
+            Err(failure) if failure.has_code(MessageCode::AnswerUnreadable) => {
+                return Err(failure.while_doing(format!("controller {} on {}", self.id, self.host())));
+            }
+            Err(_) => None,
+        };
         Ok(ControllerState {
             data_dir,
             has_program: output.has("program"),
+            build,
+            has_kept_files: output.has("kept-files"),
             has_files_set_aside: output.has("raft-set-aside"),
             has_failed: output.has("failed"),
-            // A controller still answers for a moment after its work has ended.
-            status: if data_dir == DataDirState::Ours { status.ok() } else { None },
+            is_silent: data_dir == DataDirState::Ours && status.is_none() && output.has("ours-runs"),
+            status,
         })
     }
 
+    /// Reads the output of `--version`, which is empty if the program is missing or does not run.
+    fn parse_build(&self, version: &str) -> Result<Option<ProgramBuild>, Failure> {
+        if version.is_empty() {
+            return Ok(None);
+        }
+        let after_name = version.split(' ').skip_while(|word| !word.starts_with(|first: char| first.is_ascii_digit()));
+        Vec::from_iter(after_name).join(" ").trim().parse().map(Some).map_err(|error| {
+            Failure::failed(format!(
+                "{}:{} does not say which build of zk2kraft it is",
+                self.host(),
+                self.file.controllers.program
+            ))
+            .because(&error)
+            .next(format!("if it is another program, choose another controllers.program in {FILE_NAME}"))
+        })
+    }
+
+    /// Has the controller take the leadership, to show that these brokers work with it.
+    ///
+    /// # Errors
+    /// One does not, or the controller does not answer.
+    pub(crate) async fn audition(&self, brokers: BTreeSet<NodeId>) -> Result<(), Failure> {
+        RemoteController::new(self.file, self.id, self.host()).ask(&ControlRequest::Audition { brokers }).await
+    }
+
     /// Adds the service to the files that the controller needs, each by its path there.
-    pub(super) fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
+    pub(crate) fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
         if self.uses_systemd() {
             let name = name_controller_service(self.id);
             let text = render_controller_unit(self.file, self.id);
@@ -200,15 +248,15 @@ impl<'a> ControllerHost<'a> {
         let new = Properties::from_latin1(files.get(&self.own_file()).map_or(&[], Vec::as_slice))?;
         let mut wanted: BTreeMap<_, _> =
             self.with_unit(files).into_iter().map(|(path, bytes)| (path, checksum(&bytes))).collect();
-        let mut reading = shell_command!("read_checksums \"$program\"{}", as_arguments(wanted.keys()));
-        for path in wanted.keys() {
-            reading += shell_command!("; emit_file {0} {0}", path);
-        }
+        let reading = shell_command!(
+            "read_checksums \"$program\"{}; emit_file own-file \"$own_file\"",
+            as_arguments(wanted.keys())
+        );
         wanted.insert(self.file.controllers.program.clone(), program.checksum.clone());
         let output = self.call("compare the controller's files with this folder", reading).await?;
 
         let checksums = output.text("checksums");
-        let installed = output.bytes(&self.own_file());
+        let installed = output.bytes("own-file");
         let old = Properties::from_latin1(installed.unwrap_or_default())?;
         let mut outdated = wanted;
         outdated.retain(|path, sum| !checksums.lines().any(|line| line == format!("{sum}  {path}")));
@@ -232,9 +280,9 @@ impl<'a> ControllerHost<'a> {
             quorum_changes.push("their certificates are from a different CA than those in secrets/".to_owned());
         }
 
-        let replaced = outdated.keys().filter_map(|path| Some((path.clone(), output.bytes(path)?.to_vec())));
+        let is_installed = |path: &String| checksums.lines().any(|line| line.ends_with(&format!("  {path}")));
         Ok(OutdatedFiles {
-            replaced: ReplacedFiles(replaced.collect()),
+            replaces_settings: outdated.keys().any(|path| *path != self.file.controllers.program && is_installed(path)),
             quorum_changes,
             paths: outdated.into_keys().collect(),
             installed_settings: installed.map(|_| old),
@@ -481,9 +529,7 @@ impl<'a> ControllerHost<'a> {
 
     /// This controller's audit log, as lines of JSON: the requests that it has received, and who sent them.
     pub async fn read_audit_log(&self) -> Result<Vec<u8>, Failure> {
-        let reading =
-            shell_command!("as_user find \"$data\" -name audit.jsonl -exec cat {{}} + 2>/dev/null | emit audit");
-        let output = self.call("read the controller's audit log", reading).await?;
+        let output = self.call("read the controller's audit log", shell_command!("read_audit_logs")).await?;
         Ok(output.bytes("audit").unwrap_or_default().to_vec())
     }
 
@@ -525,7 +571,7 @@ fn as_arguments(words: impl IntoIterator<Item = impl AsRef<str>>) -> ShellComman
 }
 
 #[cfg(test)]
-mod on_files {
+pub(super) mod on_files {
     use std::fs;
     use std::process::Stdio;
 
@@ -537,13 +583,14 @@ mod on_files {
     const LED: &str = r#"{"clusterId":"","leaderId":3000,"leaderEpoch":5,"votedId":-1,"appliedOffset":0,"currentVoters":[],"data_version":0}"#;
 
     /// A directory with these files, and a file that has its controller run nowhere.
-    fn plant(root: &std::path::Path, files: &[(&str, &str)]) -> MigrationFile {
+    pub(in crate::hosts) fn plant(root: &std::path::Path, files: &[(&str, &str)]) -> MigrationFile {
         let mut file = example_file();
         let at = |name: &str| root.join(name).display().to_string();
         file.controllers.user = nix::unistd::geteuid().to_string();
         file.reach = "env".into();
         file.commands.start_controller = Some("true".into());
         file.commands.stop_controller = Some("true".into());
+        file.commands.start_kafka_controller = Some("true".into());
         file.controllers.directory = at("etc");
         file.controllers.data_directory = at("");
         file.controllers.program = at("program");

@@ -3,7 +3,7 @@
 
 # For a controller's machine. $id is its id, $data its data directory, $program the path of zk2kraft, and $user the one as which both controllers run.
 # $own_file is the file of ours. $kafka_file is that of Kafka's, and only exists once the directory is Kafka's.
-# With systemd $service is the name of our controller's service.
+# $kept_files is a folder that exists during an update. With systemd $service is the name of our controller's service.
 
 read_state() {
     emit_file meta "$data/meta.properties"
@@ -14,6 +14,9 @@ read_state() {
     emit_presence raft-set-aside "$data/before-hand-over/raft"
     emit_presence kafka-file "$kafka_file"
     emit_presence program "$program"
+    emit_presence kept-files "$kept_files"
+    if [ -f "$program" ]; then as_user "$program" --version 2>/dev/null | emit version; fi
+    if [ -d "$data/raft" ] && is_ours_running; then emit ours-runs </dev/null; fi
     if [ -n "$service" ] && has_failed "$service"; then emit failed </dev/null; fi
     if is_kafka_running; then emit kafka-runs </dev/null; fi
 }
@@ -35,6 +38,13 @@ is_running() {
 }
 
 read_journal() { if [ -n "$service" ]; then journalctl --unit "$1" --lines 12 --output cat --no-pager | emit journal; fi; }
+
+# Those of earlier attempts too, which are in folders of the data directory.
+read_audit_logs() {
+    [ -d "$data" ] || return 0
+    lines=$(as_user find "$data" -name lost+found -prune -o -name audit.jsonl -exec cat {} +) || fail "an audit log in $data can't be read"
+    echo "$lines" | emit audit
+}
 
 read_checksums() { for path; do if [ -f "$path" ]; then sha256sum "$path"; fi; done | emit checksums; }
 

@@ -17,9 +17,9 @@ use crate::pod_commands::{START_COMMAND, STOP_COMMAND};
 use crate::setup::CommandPlaceholders;
 
 /// The commands that start and stop our controller, and that start Kafka's.
-struct ControllerCommands {
-    start: String,
-    stop: String,
+pub(super) struct ControllerCommands {
+    pub(super) start: String,
+    pub(super) stop: String,
     start_kafka: String,
 }
 
@@ -33,7 +33,7 @@ struct HandOverUnit {
 }
 
 impl ControllerHost<'_> {
-    fn choose_commands(&self) -> ControllerCommands {
+    pub(super) fn choose_commands(&self) -> ControllerCommands {
         let Self { file, id, .. } = *self;
         let fill = |command: &str, config: &str| CommandPlaceholders { file, id, config }.substitute(command);
         if file.statefulset.is_some() {
@@ -84,7 +84,7 @@ impl ControllerHost<'_> {
         }
     }
 
-    fn plan(&self, purpose: String, check: Option<ShellCommand>, steps: Vec<MachineStep>) -> MachineChange {
+    pub(super) fn plan(&self, purpose: String, check: Option<ShellCommand>, steps: Vec<MachineStep>) -> MachineChange {
         MachineChange {
             machine: self.machine.clone(),
             script: self.script(),
@@ -127,19 +127,7 @@ impl ControllerHost<'_> {
         ];
 
         if outdated.contains(&controllers.program) {
-            let content = FileContent::Program {
-                local_path: program.path.clone(),
-                checksum: program.checksum.clone(),
-                temporary_path: self.locate_program_copy(),
-            };
-            steps.push(
-                StepAction::WriteFile {
-                    path: controllers.program.clone(),
-                    rights: FileRights::of_root("755"),
-                    content,
-                }
-                .into(),
-            );
+            steps.push(self.write_program(program, controllers.program.clone()));
         }
 
         for (path, bytes) in self.with_unit(files) {
@@ -151,10 +139,13 @@ impl ControllerHost<'_> {
         self.plan(format!("install controller {}", self.id), Some(shell_command!("stop_all_listeners")), steps)
     }
 
-    /// Puts back these files of the controller, which must not run.
-    pub(crate) fn plan_restoration(&self, files: &BTreeMap<String, Vec<u8>>) -> MachineChange {
-        let steps = files.iter().map(|(path, bytes)| MachineStep::write(path, self.choose_rights(path), bytes.clone()));
-        self.plan(format!("put the old files of controller {} back", self.id), None, steps.collect())
+    pub(super) fn write_program(&self, program: &OwnProgram, path: String) -> MachineStep {
+        let content = FileContent::Program {
+            local_path: program.path.clone(),
+            checksum: program.checksum.clone(),
+            temporary_path: self.locate_program_copy(),
+        };
+        StepAction::WriteFile { path, rights: FileRights::of_root("755"), content }.into()
     }
 
     fn choose_rights(&self, path: &str) -> FileRights {
@@ -285,6 +276,7 @@ impl ControllerHost<'_> {
             steps.push(MachineStep::remove(path).only_if(shell_command!("! grep -qF {} \"$kafka_file\"", path)));
         }
         steps.extend(self.remove_services());
+        steps.extend(self.remove_kept_files());
         steps.extend(self.remove_program());
         self.plan(
             format!("remove zk2kraft beside Kafka's controller {}", self.id),
@@ -305,6 +297,7 @@ impl ControllerHost<'_> {
         let remove_data = shell_command!("mv {0} {0}.removed && rm -rf {0}.removed", data);
         steps.push(MachineStep::run(remove_data, shell_command!("false")).only_if(shell_command!("[ -d \"$data\" ]")));
         steps.extend(paths.iter().map(MachineStep::remove));
+        steps.extend(self.remove_kept_files());
         let folders = shell_command!("{} {}", locate_parent(&data), controllers.directory);
         steps.push(MachineStep::follow_up(shell_command!("rmdir {} 2>/dev/null || true", folders)));
         steps.extend(self.remove_program());

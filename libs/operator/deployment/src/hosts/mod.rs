@@ -33,6 +33,7 @@ mod release_smoke_test;
 mod switch;
 mod tried_brokers;
 mod units;
+mod update_plan;
 
 pub use self::broker::BrokerHost;
 pub use self::broker_place::{BrokerPlace, locate_starter};

@@ -224,7 +224,7 @@ impl BrokerPods<'_> {
         };
         if changes.find_release().is_some() {
             // The operator may have added entries to its lists.
-            if folder.read_nested(VALUES_FILE).is_none() {
+            if folder.read_nested(VALUES_FILE)?.is_none() {
                 folder.write_nested(VALUES_FILE, changes.render_values().as_bytes())?;
             }
             folder.write_nested(OBJECTS_FILE, render_objects(&Vec::from_iter(manifests.into_values())).as_bytes())?;
@@ -290,7 +290,7 @@ impl BrokerPods<'_> {
             return Ok(());
         }
 
-        let Some(ours) = folder.read_nested(OBJECTS_FILE) else { return Ok(()) };
+        let Some(ours) = folder.read_nested(OBJECTS_FILE)? else { return Ok(()) };
         folder.write_nested(OBJECTS_FILE, b"{}")?;
         let without_ours = self.render_source(source).await;
         folder.write_nested(OBJECTS_FILE, &ours)?;

@@ -60,7 +60,7 @@ impl StatefulSetSection {
     /// Its file is missing, or has no such template.
     pub(super) async fn read_pod_template(&self, folder: &MigrationFolder) -> Result<Value, Failure> {
         let unusable = || Failure::usage(format!("{POD_TEMPLATE_FILE} can't be used"));
-        let Some(yaml) = folder.read_nested(POD_TEMPLATE_FILE) else {
+        let Some(yaml) = folder.read_nested(POD_TEMPLATE_FILE)? else {
             return Err(unusable()
                 .why("it is missing")
                 .next("put it back; or delete zk2kraft.toml, and run `zk2kraft init` again"));
@@ -155,7 +155,7 @@ impl FoundStatefulSet {
         };
 
         if let Some(broker) = brokers.first()
-            && folder.read_nested(POD_TEMPLATE_FILE).is_none()
+            && folder.read_nested(POD_TEMPLATE_FILE)?.is_none()
         {
             let services = section.kubectl().get(&["services"]).await?;
             let pod_template = section.derive_pod_template(&BrokerModel {

@@ -1,7 +1,7 @@
 //! Controllers under systemd, or under the operator's commands.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles, ReplacedFiles};
+use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
@@ -60,6 +60,11 @@ impl<'a> ControllerMachines<'a> {
         self.run_verb(id, shell_command!("hand-over {}", flags)).await
     }
 
+    /// The files that an installation writes, apart from the program.
+    fn list_installed_paths(&self, id: NodeId) -> Result<Vec<String>, Failure> {
+        Ok(self.find_host(id)?.with_unit(self.setup.collect_files_for(id)?).into_keys().collect())
+    }
+
     fn read_program(&self) -> Result<&OwnProgram, Failure> {
         self.program.get_or_init(OwnProgram::read).as_ref().map_err(Failure::clone)
     }
@@ -69,7 +74,7 @@ impl<'a> ControllerMachines<'a> {
         serde_json::from_value(host.run_verb(verb).await?).map_err(|error| {
             Failure::failed(format!("the answer of zk2kraft on {} can't be read", host.host()))
                 .because(&error)
-                .next("use the same version on both sides")
+                .next("`zk2kraft migrate --until controllers` gives it this build")
         })
     }
 }
@@ -102,8 +107,24 @@ impl ControllerServers for ControllerMachines<'_> {
         self.apply(self.find_host(id)?.plan_installation(files, self.read_program()?, &outdated.paths)).await
     }
 
-    async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure> {
-        self.apply(self.find_host(id)?.plan_restoration(&files.0)).await
+    async fn keep_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.apply(self.find_host(id)?.plan_keeping(&self.list_installed_paths(id)?)).await
+    }
+
+    async fn restore_kept_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.apply(self.find_host(id)?.plan_restoration(&self.list_installed_paths(id)?)).await
+    }
+
+    async fn discard_kept_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.apply(self.find_host(id)?.plan_discarding()).await
+    }
+
+    async fn audition(&self, id: NodeId, brokers: &BTreeSet<NodeId>) -> Result<(), Failure> {
+        self.find_host(id)?.audition(brokers.clone()).await
+    }
+
+    async fn replace_program(&self, id: NodeId) -> Result<(), Failure> {
+        self.apply(self.find_host(id)?.plan_program_update(self.read_program()?)).await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {

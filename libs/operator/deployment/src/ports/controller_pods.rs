@@ -1,5 +1,6 @@
 //! Controllers in a StatefulSet of their own. A pod is a machine that has to be created first.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use control_protocol::{BrokerModes, HandOverOutcome};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use rollout::port::{ControllerServers, ControllerState, DataDirState, OutdatedFiles, ReplacedFiles};
+use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
 use tokio::sync::Mutex;
 
 use super::controller_machines::ControllerMachines;
@@ -54,13 +55,7 @@ impl ControllerServers for ControllerPods<'_> {
             Ok(state) if !state.has_program => {
                 Ok(ControllerState { has_program: self.pods.has_traces().await?, ..state })
             }
-            Err(_) if !self.pods.exists().await? => Ok(ControllerState {
-                data_dir: DataDirState::Absent,
-                has_program: false,
-                has_files_set_aside: false,
-                has_failed: false,
-                status: None,
-            }),
+            Err(_) if !self.pods.exists().await? => Ok(ControllerState::default()),
             state => state,
         }
     }
@@ -79,8 +74,24 @@ impl ControllerServers for ControllerPods<'_> {
         self.machines.install(id, &self.machines.find_outdated(id).await?).await
     }
 
-    async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure> {
-        self.machines.restore(id, files).await
+    async fn keep_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.machines.keep_files(id).await
+    }
+
+    async fn restore_kept_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.machines.restore_kept_files(id).await
+    }
+
+    async fn discard_kept_files(&self, id: NodeId) -> Result<(), Failure> {
+        self.machines.discard_kept_files(id).await
+    }
+
+    async fn audition(&self, id: NodeId, brokers: &BTreeSet<NodeId>) -> Result<(), Failure> {
+        self.machines.audition(id, brokers).await
+    }
+
+    async fn replace_program(&self, id: NodeId) -> Result<(), Failure> {
+        self.machines.replace_program(id).await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {

@@ -86,9 +86,9 @@ impl MigrationFolder {
                 .why(why)
                 .next("correct it; docs/reference/cli/init.md describes it")
         };
-        read_if_present(&self.path.join(FILE_NAME))?
-            .map(|text| MigrationFile::parse(&text).map_err(|error| unusable(error.to_string())))
-            .transpose()
+        let Some(text) = read_if_present(&self.path.join(FILE_NAME))? else { return Ok(None) };
+        super::required_build::refuse_newer_file(&text)?;
+        MigrationFile::parse(&text).map(Some).map_err(|error| unusable(error.to_string()))
     }
 
     /// Writes `zk2kraft.toml`, which must not exist.
@@ -319,9 +319,13 @@ impl MigrationFolder {
         write_private(&path, bytes).map_err(Failure::unwritten(&path))
     }
 
-    /// What [`Self::write_nested`] has written, if it can be read.
-    pub fn read_nested(&self, name: &str) -> Option<Vec<u8>> {
-        fs::read(self.path.join(name)).ok()
+    /// What [`Self::write_nested`] has written; `None` only if there is no such file.
+    pub fn read_nested(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
+        let path = self.path.join(name);
+        match fs::read(&path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|error| describe_unreadable(&path, &error)),
+        }
     }
 
     /// Removes a folder below this one with all its files, if it is there.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use control_protocol::ProgramBuild;
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
@@ -14,6 +15,7 @@ use toml::Value;
 
 use super::SECRETS;
 use super::addresses::ListenerAddresses;
+use super::required_build::render_build_line;
 use crate::machine::is_shell_safe;
 
 /// The default start of a controller's port range.
@@ -33,6 +35,8 @@ pub const BROKER_DIRECTORY: &str = "/etc/kafka-broker-{id}";
 pub struct MigrationFile {
     /// The cluster's id.
     pub cluster: String,
+    /// The oldest build that may use this folder. Release 0.1.0 has not written it.
+    pub build: Option<ProgramBuild>,
     /// The controllers' `zookeeper.connect`.
     pub zookeeper: String,
     /// What runs a command as root on the machine `{host}`.
@@ -625,6 +629,7 @@ impl MigrationFile {
         };
         let statefulset = self.statefulset.as_ref().map(render_statefulset).unwrap_or_default();
 
+        let build = self.build.as_ref().map(render_build_line).unwrap_or_default();
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(
@@ -633,7 +638,7 @@ impl MigrationFile {
 
 # Any other cluster is refused.
 cluster = {}
-zookeeper = {}
+{build}zookeeper = {}
 # Runs a command as root on the machine {{host}}.
 reach = {}
 {by_operator}
@@ -697,6 +702,7 @@ pub fn example_file() -> MigrationFile {
     let listeners = [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")]
         .map(|(name, protocol)| (name.to_owned(), protocol.to_owned()));
     MigrationFile {
+        build: None,
         cluster: "id".into(),
         zookeeper: "zk:2181/kafka".into(),
         reach: "ssh {host} sudo".into(),

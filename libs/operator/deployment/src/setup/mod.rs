@@ -17,6 +17,7 @@ mod listening;
 mod migration_file;
 mod migration_setup;
 mod recovery;
+mod required_build;
 
 pub use self::addresses::QUORUM;
 pub use self::broker_machine::{BrokerIdentity, BrokerMachine, FoundRelease};

@@ -73,6 +73,7 @@ impl SavedSetup {
                 .next(format!("if that migration has ended, delete zk2kraft-ID.toml in {DIRECTORY} there"))
         })?;
 
+        super::required_build::refuse_newer_file(copy)?;
         let text = replace_line(copy, "reach", |_| format!("reach = {}\n", toml::Value::from(reach)));
         let has_source =
             |file: &MigrationFile| file.statefulset.as_ref().is_some_and(|section| section.source.is_some());
@@ -81,8 +82,7 @@ impl SavedSetup {
 
         let refuse_copy = || {
             unusable(&format!("the copy of {FILE_NAME} can't be used"))
-                .next("use the build of zk2kraft that the controllers run, or a later one")
-                .next("if you do, correct the copies, which are called zk2kraft-ID.toml on the controllers' machines")
+                .next("correct the copies, which are called zk2kraft-ID.toml on the controllers' machines")
         };
         let file = MigrationFile::parse(&text).map_err(|error| refuse_copy().why(error.to_string()))?;
         if file.reach != reach || file.cluster != cluster || has_source(&file) {

@@ -51,6 +51,7 @@ mod tests {
             command: "restart".to_owned(),
             brokers: vec![id],
             result: Some("permitted".to_owned()),
+            build: None,
             roll_call: None,
         };
         let rows = list_rows(&[("night", 10), ("night", 2), ("night", 2), ("day", 3)].map(restart));

@@ -32,6 +32,12 @@ pub trait OperatorConsole {
     /// Returns once the operator has asked this run to stop.
     async fn wait_for_interrupt(&self);
 
+    /// Keeps older builds out of the operator's folder, now that the controllers' machines have this one. The default does
+    /// nothing.
+    fn require_own_build(&self) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Writes the report into the operator's folder, and returns the file's name.
     fn save_report(&self, page: &str) -> Result<String, Failure>;
 

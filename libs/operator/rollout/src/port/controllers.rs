@@ -1,20 +1,20 @@
 //! The port to the machines on which the controllers run: first ours, then Kafka's.
 
-use std::collections::BTreeMap;
-use std::fmt;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use control_protocol::{BrokerModes, HandOverOutcome, StatusReport};
+use control_protocol::{BrokerModes, HandOverOutcome, ProgramBuild, StatusReport};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
 /// Whose log a data directory has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DataDirState {
     /// There is no log.
+    #[default]
     Absent,
     /// The log belongs to our controller.
     Ours,
@@ -39,17 +39,23 @@ impl DataDirState {
     }
 }
 
-/// What a controller's machine shows.
-#[derive(Debug, Clone)]
+/// What a controller's machine shows. The default is a machine without anything of ours.
+#[derive(Debug, Clone, Default)]
 pub struct ControllerState {
     /// Whose log it has.
     pub data_dir: DataDirState,
     /// Whether our program is there. It is removed last.
     pub has_program: bool,
+    /// The build of that program, if it can be run.
+    pub build: Option<ProgramBuild>,
+    /// Whether it still has the program and the files from before an update, which is therefore unfinished.
+    pub has_kept_files: bool,
     /// Whether the files of our controller are still set aside in the data directory.
     pub has_files_set_aside: bool,
     /// Whether systemd has given up on our controller, or keeps restarting it without success.
     pub has_failed: bool,
+    /// Whether our controller has a process that has not answered. It may be starting, or hang, or lead.
+    pub is_silent: bool,
     /// The answer of our controller, if it runs.
     pub status: Option<Box<StatusReport>>,
 }
@@ -59,6 +65,8 @@ pub struct ControllerState {
 pub struct OutdatedFiles {
     /// The paths of those that are missing or differ.
     pub paths: Vec<String>,
+    /// Whether the machine has one of those already, other than the program.
+    pub replaces_settings: bool,
     /// A sentence for each change of a setting that all servers must agree on, such as the controllers' addresses.
     pub quorum_changes: Vec<String>,
     /// The controller's settings on the machine; `None` if it has none yet.
@@ -67,18 +75,6 @@ pub struct OutdatedFiles {
     pub new_settings: Properties,
     /// The settings with which brokers' files are converted, derived from the same folder; `None` if they are not known.
     pub settings_for_brokers: Option<Properties>,
-    /// What the machine has at these paths now, except for the program.
-    pub replaced: ReplacedFiles,
-}
-
-/// The contents of files by their paths. `Debug` shows only the paths, because the files have secrets.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct ReplacedFiles(pub BTreeMap<String, Vec<u8>>);
-
-impl fmt::Debug for ReplacedFiles {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.0.keys()).finish()
-    }
 }
 
 /// The controllers' machines. Every method fails if the machine can't be reached.
@@ -90,7 +86,8 @@ pub trait ControllerServers {
     /// The command that shows our controller's log on its machine, if one is known.
     fn name_log_command(&self, id: NodeId) -> Option<String>;
 
-    /// Looks at a machine, and changes nothing. Fails if the data directory belongs to another cluster or server.
+    /// Looks at a machine, and changes nothing. Fails if the data directory belongs to another cluster or server, if
+    /// the machine has a newer build, or if a file or the controller's answer can't be read.
     async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure>;
 
     /// Compares the program and the files with those that belong there.
@@ -99,8 +96,20 @@ pub trait ControllerServers {
     /// Writes the outdated files, and creates the user and the data directory. The controller must not run.
     async fn install(&self, id: NodeId, outdated: &OutdatedFiles) -> Result<(), Failure>;
 
-    /// Puts back the files that [`Self::install`] has replaced. The controller must not run.
-    async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure>;
+    /// Keeps a copy of the program and the files, unless the machine has one already.
+    async fn keep_files(&self, id: NodeId) -> Result<(), Failure>;
+
+    /// Stops our controller, gives it the program and the files of that copy, and launches it.
+    async fn restore_kept_files(&self, id: NodeId) -> Result<(), Failure>;
+
+    /// Removes that copy.
+    async fn discard_kept_files(&self, id: NodeId) -> Result<(), Failure>;
+
+    /// Has our controller take the leadership, and fails unless these brokers work with it. It then resigns before any is fenced.
+    async fn audition(&self, id: NodeId, brokers: &BTreeSet<NodeId>) -> Result<(), Failure>;
+
+    /// Replaces only the program, and only if the new one can read the data directory.
+    async fn replace_program(&self, id: NodeId) -> Result<(), Failure>;
 
     /// Saves on the machine what is needed to rebuild the operator's folder.
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure>;

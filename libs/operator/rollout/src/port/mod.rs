@@ -24,5 +24,5 @@ pub use self::cluster::{
     BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState,
 };
 pub use self::console::OperatorConsole;
-pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles, ReplacedFiles};
+pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
 pub use self::quorum::{ActiveController, RoleReturn};

@@ -1,8 +1,11 @@
 //! What the controllers' machines show. Pure.
 
-use control_protocol::{MemberReport, StatusReport};
+use std::collections::BTreeMap;
+
+use control_protocol::{MemberReport, ProgramBuild, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
 
 use crate::port::{ControllerState, DataDirState};
@@ -22,6 +25,25 @@ impl SurveyedMachine {
 
     pub(crate) fn status(&self) -> Option<&StatusReport> {
         self.state.as_ref().ok()?.status.as_deref()
+    }
+
+    pub(crate) fn build(&self) -> Option<&ProgramBuild> {
+        self.state.as_ref().ok()?.build.as_ref()
+    }
+
+    /// Whether its program is older than this one, or its controller was started before that program was replaced.
+    pub(crate) fn has_older_build(&self) -> bool {
+        let is_older = |build: &ProgramBuild| ProgramBuild::own().is_newer_than(build);
+        self.build().is_some_and(is_older)
+            || self.status().is_some_and(|status| status.build.as_ref().is_none_or(is_older))
+    }
+
+    pub(crate) fn has_kept_files(&self) -> bool {
+        self.state.as_ref().is_ok_and(|state| state.has_kept_files)
+    }
+
+    pub(crate) fn is_silent(&self) -> bool {
+        self.state.as_ref().is_ok_and(|state| state.is_silent)
     }
 
     /// Whether its controller believes that it is the leader.
@@ -118,6 +140,28 @@ impl ControllerSurvey {
         self.newest_status().is_some_and(|status| has_complete_copy(status) || status.taking_over)
     }
 
+    /// The build on each machine that has our program, by the machine's name.
+    pub fn list_builds(&self) -> BTreeMap<&str, &ProgramBuild> {
+        self.machines.iter().filter_map(|machine| Some((machine.host.as_str(), machine.build()?))).collect()
+    }
+
+    /// Checks that this program understands the controllers. If it does not, everything that it would say of them could be wrong.
+    ///
+    /// # Errors
+    /// A machine has a newer build, or a controller's answer can't be read.
+    pub fn refuse_unknown_builds(&self) -> Result<(), Failure> {
+        let failures = self.machines.iter().filter_map(|machine| machine.state.as_ref().err());
+        if let Some(too_old) = failures.clone().find(|failure| failure.has_code(MessageCode::ProgramTooOld)) {
+            return Err(too_old.clone());
+        }
+        // One such controller is like a machine that is down, and must not prevent a rollback.
+        let unreadable = Vec::from_iter(failures.filter(|failure| failure.has_code(MessageCode::AnswerUnreadable)));
+        match unreadable.first() {
+            Some(failure) if !self.has_majority(|_| true) => Err((*failure).clone()),
+            _ => Ok(()),
+        }
+    }
+
     /// Whether the leader counts this controller's vote.
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
         self.find_member(id).is_some_and(|member| member.voter)
@@ -158,6 +202,7 @@ impl ControllerSurvey {
                 Some(_) if machine.status().is_some() => "",
                 Some(DataDirState::Absent) if self.is_in_charge() || self.is_any_handed_over() => " (NO LOG)",
                 Some(DataDirState::Absent) => " (not installed)",
+                Some(DataDirState::Ours) if machine.is_silent() => " (DOES NOT ANSWER)",
                 Some(DataDirState::Ours) => " (DOWN)",
                 Some(DataDirState::RolledBack) => " (rolled back)",
                 Some(DataDirState::Outdated) => " (MISSED THE ROLLBACK)",

@@ -1,4 +1,4 @@
-use control_protocol::{MemberReport, QuorumReport, StatusReport};
+use control_protocol::{MemberReport, ProgramBuild, QuorumReport, StatusReport};
 use metadata_core::record::ZkMigrationState;
 
 use super::*;
@@ -29,16 +29,11 @@ pub(crate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Clust
         };
         let quorum =
             QuorumReport { leader, epoch: 1, voter: true, majority: true, members: (3000..3003).map(member).collect() };
-        let mut status = StatusReport { quorum: Some(quorum), ..StatusReport::default() };
+        let mut status =
+            StatusReport { quorum: Some(quorum), build: Some(ProgramBuild::own().clone()), ..StatusReport::default() };
         change(&mut status);
         let status = letter.is_ascii_uppercase().then(|| Box::new(status));
-        let state = ControllerState {
-            data_dir,
-            has_program: letter != '.',
-            has_files_set_aside: false,
-            has_failed: false,
-            status,
-        };
+        let state = ControllerState { data_dir, has_program: letter != '.', status, ..ControllerState::default() };
         let state = if letter == '?' { Err(Failure::failed("no route")) } else { Ok(state) };
         SurveyedMachine { id: NodeId(id), host: format!("c{}", id - 2999), state }
     };

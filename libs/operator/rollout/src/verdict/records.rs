@@ -180,6 +180,7 @@ impl Rollout<'_> {
     pub(crate) fn save_roll_call(&self, which: KeptRollCall, roll_call: RollCall) -> Result<(), Failure> {
         self.read_client_records()?;
         let entry = AuditEntry {
+            build: Some(control_protocol::ProgramBuild::own().clone()),
             at_ms: self.console.read_clock().0,
             operator: self.console.name_operator(),
             command: which.describe().to_owned(),

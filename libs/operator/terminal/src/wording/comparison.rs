@@ -74,6 +74,7 @@ mod tests {
         let json = serde_json::json!({
             "offset": 10, "behind_records": 2, "compared": 15, "masked": 2, "ignored": 4, "divergent": 3, "families": {},
             "differences": [{"path": "/a", "expected": "x", "found": null}], "unknown": ["/brokers/odd"],
+            "changing": [], "ignored_requests": [], "unrepresentable": [],
         });
         serde_json::from_value(json).unwrap()
     }

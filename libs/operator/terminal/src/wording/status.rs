@@ -23,6 +23,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     lines.extend(describe_zookeeper_lag(status));
     lines.extend(describe_zookeeper_problems(status));
     lines.extend(describe_brokers(status));
+    lines.extend(status.build.iter().map(|build| format!("this controller runs zk2kraft {build}")));
     lines
 }
 
@@ -266,6 +267,7 @@ mod tests {
     #[test]
     fn a_status_names_unserved_brokers() {
         let status = StatusReport {
+            build: None,
             direction: control_protocol::roll::RollDirection::Forward,
             sealed: false,
             on_trial: false,

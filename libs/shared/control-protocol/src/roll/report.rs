@@ -16,19 +16,15 @@ use crate::verdict::ClientVerdict;
 #[serde(rename_all = "kebab-case")]
 pub struct RollQuestion {
     /// Whether the brokers are to be restarted into KRaft mode, or back.
-    #[serde(default)]
     pub direction: RollDirection,
     /// The `min.insync.replicas` that the brokers have in their files. It applies where nothing else is configured.
     pub min_in_sync: Option<usize>,
     /// The brokers that the question is about; all if it is empty.
-    #[serde(default)]
     pub among: BTreeSet<NodeId>,
     /// How many brokers may be restarted at the same time; 0 means 1.
-    #[serde(default)]
     pub at_once: usize,
     /// What the operator accepts. `LISTENER_CHANGED` and `MESSAGES_LOST` accept a restarted broker as it is now, and
     /// also apply to later questions.
-    #[serde(default)]
     pub accepted: AcceptedFindings,
 }
 

@@ -1,7 +1,7 @@
 //! The controllers' names, files and services.
 
-use cluster::ClusterFixture as _;
 use cluster::lab::{DESK, FOLDER, RolloutSite};
+use cluster::{ClusterFixture as _, MessageCode};
 use diagnostics::Failure;
 use futures::future::try_join_all;
 
@@ -49,7 +49,11 @@ pub(super) async fn change_listener(site: &RolloutSite<'_>) -> Result<(), Failur
         site.run_on(DESK, &format!("cd {FOLDER}; cp -p {path} /root/saved; sed -i '{edit}' {path}")).await?;
         let output = site.attempt("migrate --yes --until takeover").await?;
         site.run_on(DESK, &format!("cd {FOLDER}; cp -p /root/saved {path}")).await?;
-        site.run.check("`migrate` refuses it", output.was_refused() && output.mentions("lock"), output);
+        site.run.check(
+            "`migrate` refuses it",
+            output.was_refused() && (output.mentions("lock") || output.has_failed_with(MessageCode::UpdateUndone)),
+            output,
+        );
         site.run.check("the controllers have their old files", describe().await? == before, "");
         site.check_has_controller().await;
     }

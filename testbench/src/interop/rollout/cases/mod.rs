@@ -13,6 +13,7 @@ mod own_tool;
 mod secrets;
 mod services;
 mod two_operators;
+mod update;
 
 use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent, WithRole, WithScram};
 use cluster::lab::RolloutSite;
@@ -79,6 +80,18 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("month-after", WithRole, month_after::follow_runbook),
     ],
     sample: &["there-and-back"],
+};
+
+/// Each begins with the program of the last release.
+pub(in crate::interop) const UPDATE: ScenarioCatalog<RolloutStory> = ScenarioCatalog {
+    name: "update",
+    scenarios: &[
+        case!("after-takeover", WithScram, update::update_after_takeover),
+        case!("faulty-build", WithScram, update::undo_faulty_build_and_go_back),
+        case!("before-finish", WithScram, update::update_before_finish),
+        case!("half-way", WithAgent, update::update_half_way),
+    ],
+    sample: &["faulty-build"],
 };
 
 /// `--within` for a wait that can't end.

@@ -1,19 +1,29 @@
 //! Installs and updates the controllers' files, in an order that never costs the quorum its majority, or a vote that it
 //! has counted.
 
+use std::time::Duration;
+
+use control_protocol::ProgramBuild;
 use control_protocol::roll::RollDirection;
 use diagnostics::{AdvisedAct, Failure, OperatorAction};
 use futures::future::try_join_all;
+use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
+use tokio::time::{Instant, sleep};
 
 use super::lockout::refuse_lockout;
+use super::replacement::{ChangedMachine, Replacement};
 use super::startup::advise_beginning_anew;
 use crate::pending::change_together;
 use crate::port::timed::{QUERY, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
 use crate::survey::SurveyedMachine;
+use crate::waits::POLL_INTERVAL;
 use crate::wording::{GO_BACK_BY_HAND, advise_on_lost_logs};
 use crate::{ClusterSurvey, Rollout, RolloutOptions};
+
+/// How long controllers that can elect a leader need for that.
+const ELECTED_WITHIN: Duration = Duration::from_secs(20);
 
 /// The machines that have lost their log, and must join the quorum again. After the finalization none is returned,
 /// because the other controllers hand over without it, and Kafka's controller on it then fetches the log from Kafka's
@@ -73,10 +83,7 @@ impl Rollout<'_> {
             return self.start_controllers().await;
         }
 
-        let outdated = try_join_all(controllers.machines.iter().map(|machine| self.find_outdated(machine))).await?;
-        refuse_quorum_changes(survey, &outdated)?;
-        refuse_lockout(survey, &outdated)?;
-
+        let outdated = self.compare_files(survey).await?;
         if !lost.is_empty() {
             // A controller that has forgotten its votes could elect a leader that lacks acknowledged changes, so it
             // leaves the quorum first.
@@ -95,40 +102,90 @@ impl Rollout<'_> {
             }
         }
 
-        let changed = controllers
-            .machines
-            .iter()
-            .zip(&outdated)
-            .filter(|(machine, files)| !files.paths.is_empty() || machine.data_dir() == Some(DataDirState::Absent));
-        // A controller that is not in step with the leader is not part of the majority, so it can get its new files at
-        // once. Its old files may even be the reason.
-        let is_in_majority = |machine: &SurveyedMachine| {
-            controllers.is_in_charge()
-                && machine.status().is_some()
-                && controllers.find_member(machine.id).is_some_and(|member| member.is_in_step())
-        };
-        let (mut in_turn, at_once): (Vec<_>, Vec<_>) = changed.partition(|(machine, _)| is_in_majority(machine));
+        self.deploy_outdated(survey, &outdated).await
+    }
 
-        for (machine, files) in
-            in_turn.iter().chain(&at_once).filter(|(machine, _)| machine.data_dir() == Some(DataDirState::Ours))
-        {
-            self.console.print(&format!("{} has outdated files: {}", machine.host, files.paths.join(", ")));
+    /// The files that differ on each machine.
+    ///
+    /// # Errors
+    /// A machine does not answer, or the new files can't be given to these controllers.
+    async fn compare_files(&self, survey: &ClusterSurvey) -> Result<Vec<OutdatedFiles>, Failure> {
+        let outdated =
+            try_join_all(survey.controllers.machines.iter().map(|machine| self.find_outdated(machine))).await?;
+        refuse_quorum_changes(survey, &outdated)?;
+        refuse_lockout(survey, &outdated)?;
+        Ok(outdated)
+    }
+
+    /// [`Self::compare_files`] for a run that repairs no quorum.
+    pub(super) async fn plan_update(&self, survey: &ClusterSurvey) -> Result<Vec<OutdatedFiles>, Failure> {
+        survey.controllers.require_all_machines()?;
+        if let Some(machine) = survey.controllers.select(|state| state.data_dir != DataDirState::Ours).first() {
+            return Err(Failure::blocked(format!("controller {} on {} has no log", machine.id, machine.host)));
         }
-        if !in_turn.is_empty() {
+        self.compare_files(survey).await
+    }
+
+    pub(super) async fn deploy_outdated(
+        &self,
+        survey: &ClusterSurvey,
+        outdated: &[OutdatedFiles],
+    ) -> Result<(), Failure> {
+        let is_changed = |(machine, files): &ChangedMachine<'_>| {
+            !files.paths.is_empty() || machine.data_dir() == Some(DataDirState::Absent) || machine.has_older_build()
+        };
+        let changed = Vec::from_iter(survey.controllers.machines.iter().zip(outdated).filter(is_changed));
+        let has_migration = survey.has_migration().unwrap_or(true);
+        let with_log =
+            Vec::from_iter(changed.iter().filter(|(machine, _)| machine.data_dir() == Some(DataDirState::Ours)));
+        for (machine, files) in &with_log {
+            self.console.print(&describe_change(machine, files));
+        }
+
+        let mut replacement =
+            Replacement { before: &survey.controllers, at_once: changed.clone(), in_turn: Vec::new(), has_migration };
+        let has_process = |machine: &SurveyedMachine| machine.status().is_some() || machine.is_silent();
+        if has_migration && with_log.iter().any(|(machine, _)| has_process(machine)) {
             self.confirm(
                 "Type yes to replace these files, and to restart the controllers one by one:",
                 "no file was replaced",
             )
             .await?;
+            let majority = self.find_majority().await?;
+            // A controller that is not in step with the leader can get its new files at once. Its old files may even be the reason.
+            (replacement.in_turn, replacement.at_once) =
+                changed.into_iter().partition(|(machine, _)| majority.contains(&machine.id));
+            replacement.in_turn.sort_by_key(|(machine, _)| majority.first() == Some(&machine.id));
         }
 
-        change_together(at_once.iter().map(|(machine, files)| self.install_controller(machine, files))).await?;
-        self.start_controllers().await?;
+        self.replace_controllers(&replacement).await?;
+        self.console.require_own_build()?;
+        self.save_setup(&survey.controllers.reachable()).await
+    }
 
-        // The leader is restarted last.
-        in_turn.sort_by_key(|(machine, _)| machine.leads());
-        self.replace_in_turn(survey, &in_turn).await?;
-        self.save_setup(&controllers.reachable()).await
+    /// The leader, and then the controllers that are in step with it. It is empty if no leader is elected within a while.
+    ///
+    /// # Errors
+    /// No leader was seen, but a controller that does not answer may be one.
+    pub(super) async fn find_majority(&self) -> Result<Vec<NodeId>, Failure> {
+        let deadline = Instant::now() + ELECTED_WITHIN;
+        loop {
+            let controllers = self.survey_controllers().await;
+            if let Some(quorum) = controllers.leader().and_then(|leader| leader.quorum.as_ref()) {
+                let in_step = quorum.members.iter().filter(|member| member.is_in_step()).map(|member| member.id);
+                return Ok(quorum.leader.into_iter().chain(in_step).map(NodeId).collect());
+            }
+            if Instant::now() > deadline {
+                controllers.require_all_machines()?;
+                let Some(silent) = controllers.machines.iter().find(|machine| machine.is_silent()) else {
+                    return Ok(Vec::new());
+                };
+                return Err(Failure::blocked("it is not known which controller leads, so no file was replaced")
+                    .why(format!("controller {} on {} runs, but does not answer", silent.id, silent.host))
+                    .next("run the same command again; if that controller hangs, stop it first"));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     pub(crate) async fn save_setup(&self, machines: &[&SurveyedMachine]) -> Result<(), Failure> {
@@ -162,6 +219,20 @@ impl Rollout<'_> {
         self.controllers
             .call(format!("the installation on {}", machine.host), WORK, |port| port.install(machine.id, files))
             .await
+    }
+}
+
+fn describe_change(machine: &SurveyedMachine, files: &OutdatedFiles) -> String {
+    let host = &machine.host;
+    match machine.build() {
+        Some(build) if machine.has_older_build() => {
+            format!(
+                "{host} goes from zk2kraft {build} to {}, and gets: {}",
+                ProgramBuild::own(),
+                files.paths.join(", ")
+            )
+        }
+        _ => format!("{host} has outdated files: {}", files.paths.join(", ")),
     }
 }
 

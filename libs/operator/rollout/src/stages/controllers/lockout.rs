@@ -201,7 +201,7 @@ fn list_lockouts(
             lockouts.push((*id, change));
         }
     }
-    if !files.replaced.0.is_empty()
+    if files.replaces_settings
         && let Some(settings) = &files.settings_for_brokers
     {
         for (id, state) in survey.seen_brokers() {

@@ -5,6 +5,7 @@ mod deployment;
 mod lockout;
 mod replacement;
 mod startup;
+mod update;
 
 use std::ops::ControlFlow;
 
