@@ -46,7 +46,7 @@ impl ControllerHost<'_> {
                     locate_in(part, path)
                 )
             };
-            shell_command!("mkdir -m 700 {}{}", part, paths.iter().map(copy).collect::<ShellCommand>())
+            shell_command!("mkdir -p -m 700 {}{}", part, paths.iter().map(copy).collect::<ShellCommand>())
         });
         let steps = vec![
             MachineStep::run(copy_file(program, &kept_program), shell_command!("false")).only_if(shell_command!(
