@@ -240,7 +240,12 @@ async fn run_cargo_deny() -> StageResult {
 }
 
 async fn check_scripts() -> StageResult {
-    match command_output::capture_output(with_arguments(command("git"), &["ls-files", "*.sh", ".ci/run"])).await {
+    match command_output::capture_output(with_arguments(
+        command("git"),
+        &["ls-files", "*.sh", ".ci/run", ":!testbench/frozen"],
+    ))
+    .await
+    {
         Ok(listed) if listed.success => {
             let scripts: Vec<&str> = listed.stdout.lines().collect();
             command_output::run(with_arguments(command("shellcheck"), &scripts), "shellcheck").await

@@ -169,10 +169,12 @@ impl ContainerBroker {
         let status = output.text("status");
         let read_id =
             |field| status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
-        let (Some(user), Some(group)) = (read_id("Uid:"), read_id("Gid:")) else {
-            return Err(Failure::failed(format!("the user of the broker's process in {name} can't be read"))
-                .next("wait until that broker has started, then run the same command again"));
+        let unreadable = || {
+            Failure::failed(format!("the user of the broker's process in {name} can't be read"))
+                .next("wait until that broker has started, then run the same command again")
         };
+        let user = read_id("Uid:").ok_or_else(unreadable)?;
+        let group = read_id("Gid:").ok_or_else(unreadable)?;
         Ok(Self {
             process: parse_process(&output).with_absolute_paths(),
             id: meta.node_id,
