@@ -231,7 +231,7 @@ mod tests {
         for (file, options, expected) in [
             (keys.to_owned(), "", ""),
             (format!("zookeeper.ssl.client.enable=true\n{keys}"), "", ""),
-            (format!("{enabled}{keys}"), &secure, "tls=true\nkeyStore.location=/work/k\nkeyStore.password=p"),
+            (format!("{enabled}{keys}"), &secure, "tls=true\nkeyStore.location=/srv/k\nkeyStore.password=p"),
             (keys.to_owned(), &secure, "tls=true\nkeyStore.location=/option\nkeyStore.password="),
             (
                 enabled.clone(),
@@ -240,7 +240,7 @@ mod tests {
             ),
         ] {
             let mut process = JavaProcess::of_command_line(&format!("java {options} kafka.Kafka").replace(' ', "\0"));
-            process.context.directory = "/work".to_owned();
+            process.context.directory = "/srv".to_owned();
             let settings = Properties::parse(&format!("{CONNECT}=a,b:1/kafka\n{file}")).unwrap();
             let expected = format!("servers=a:2181,b:1\npath=/kafka/cluster/id\nmillis=18000\n{expected}");
             let request = derive_request(&settings, &process).unwrap();

@@ -231,6 +231,12 @@ mod tests {
 
     use super::*;
 
+    fn format_in(outer: &Path) -> std::path::PathBuf {
+        let dir = outer.join("d");
+        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        dir
+    }
+
     async fn open(dir: &Path) -> metadata_core::error::Result<KraftLog> {
         KraftLog::open(KraftLogOptions::new(dir, NodeId(3000), "c")).await
     }
@@ -238,8 +244,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_directory_is_given_away_and_taken_back_as_it_was() {
         let outer = tempfile::tempdir().unwrap();
-        let dir = outer.path().join("d");
-        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        let dir = format_in(outer.path());
         let log = open(&dir).await.unwrap();
         log.bootstrap(MetadataVersion::V3_9_IV0, ZkMigrationState::None).await.unwrap();
         assert_eq!(HandOverRecord::hand_over(&dir).unwrap_err().exit(), ExitStatus::Blocked, "a process holds it");
@@ -272,8 +277,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_directory_whose_record_cannot_be_read_stays_kafkas() {
         let outer = tempfile::tempdir().unwrap();
-        let dir = outer.path().join("d");
-        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        let dir = format_in(outer.path());
         open(&dir).await.unwrap().shutdown().await.unwrap();
         HandOverRecord::hand_over(&dir).unwrap();
         let file = set_aside_dir(&dir).join(RECORD_FILE);
@@ -296,8 +300,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn what_kafka_has_gone_on_with_is_not_taken_back() {
         let outer = tempfile::tempdir().unwrap();
-        let dir = outer.path().join("d");
-        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        let dir = format_in(outer.path());
         open(&dir).await.unwrap().shutdown().await.unwrap();
         let given = HandOverRecord::hand_over(&dir).unwrap();
         let file = dir.join("__cluster_metadata-0/quorum-state");
