@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use clap::Arg;
-use controller::monitoring::{MetricFamily, MetricsReading};
+use controller_engine::monitoring::{MetricFamily, MetricsReading};
 use diagnostics::Failure;
 use kafka_config::cluster_settings::{SettingOwner, SettingRole, roles};
 use zk2kraft::program::{all_verbs, command_line};

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use control_protocol::StatusReport;
-use controller::{Controller, ControllerEnd, peak_resident_bytes};
+use controller_engine::{Controller, ControllerEnd, peak_resident_bytes};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::{MetadataRecord, TopicRecord};

@@ -13,7 +13,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 
-use controller::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter};
+use controller_engine::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter};
 use diagnostics::Failure;
 use futures::future::BoxFuture;
 use migration::MigrationPorts;

@@ -7,7 +7,7 @@ mod story;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use controller::{Controller, ControllerOptions, inspect_cluster};
+use controller_engine::{Controller, ControllerOptions, inspect_cluster};
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;
 use kafka_config::Properties;
@@ -223,7 +223,7 @@ fn conclude(told: StoryReport, seeded: &SeedManifest, kept: Option<PathBuf>, she
             "driver_state",
             told.status.driver_state.map_or(control_protocol::NOT_RUNNING, migration::DriverState::name).into(),
         ),
-        ("peak_resident_bytes", controller::peak_resident_bytes().into()),
+        ("peak_resident_bytes", controller_engine::peak_resident_bytes().into()),
         ("data_dir", kept.as_ref().map(|dir| dir.display().to_string()).into()),
         ("differences", serde_json::to_value(&told.verified.differences).unwrap_or_default()),
     ];

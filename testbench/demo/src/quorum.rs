@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use control_protocol::{ChangeReport, ControlRequest, ask};
-use controller::{StatusReport, VerifyReport};
+use controller_engine::{StatusReport, VerifyReport};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;

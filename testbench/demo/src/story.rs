@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use controller::change::{
+use controller_engine::change::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ConfigTarget, CredentialMechanism,
     MetadataChange, QuotaOwner, SaltedPassword, Secret,
 };
-use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport};
+use controller_engine::control::ProgressReporter;
+use controller_engine::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport};
 use data_directory::random_ids::generate_bytes;
 use diagnostics::Failure;
 use stand_ins::seed::{RecordCounts, SeedManifest};
@@ -163,7 +163,7 @@ async fn wait_for_arrival(controller: &Controller, offset: i64) -> Result<(), Fa
             if now.lag_records().is_some() && now.dual_write.acknowledged.end_offset.0 > offset {
                 return Ok(());
             }
-            if let Some(failure) = controller::explain_stop(&now) {
+            if let Some(failure) = controller_engine::explain_stop(&now) {
                 return Err(failure);
             }
         }

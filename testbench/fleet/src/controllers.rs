@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use control_protocol::{ControlRequest, ask};
-use controller::{HealthReport, peak_resident_bytes_of};
+use controller_engine::{HealthReport, peak_resident_bytes_of};
 use diagnostics::{Failure, run_blocking};
 use futures::future::join_all;
 use kafka_config::QuorumVoters;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use control_protocol::roll::RollQuestion;
 use control_protocol::{ControlRequest, HandOverOutcome, ask};
-use controller::BrokerModes;
+use controller_engine::BrokerModes;
 use deployment::controller_client::ControllerClient;
 use deployment::setup::example_file;
 use diagnostics::Failure;

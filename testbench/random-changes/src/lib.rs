@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use controller::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter};
+use controller_engine::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter};
 use diagnostics::Failure;
 use futures::future::BoxFuture;
 use metadata_core::contract::ChangeWorkload;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use controller::change::{MetadataChange, SaltedPassword};
+use controller_engine::change::{MetadataChange, SaltedPassword};
 use decisions::scram::ITERATIONS_MIN;
 use diagnostics::Failure;
 use stand_ins::change::make_change;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::control::ControlServer;
-use controller::{Controller, ControllerOptions};
+use controller_engine::control::ControlServer;
+use controller_engine::{Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
 use data_directory::random_ids::generate_uuid;
 use diagnostics::Failure;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use control_protocol::{ChangeReport, ControlRequest};
-use controller::change::{MetadataChange, QuotaOwner};
+use controller_engine::change::{MetadataChange, QuotaOwner};
 use diagnostics::Failure;
 use testbed::ask_leader;
 use testbed::subprocess::RUN_MAX;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use controller::change::{ConfigTarget, MetadataChange, Secret};
+use controller_engine::change::{ConfigTarget, MetadataChange, Secret};
 use metadata_core::id::AclId;
 use metadata_core::image::{ConfigResource, MetadataImage, QuotaEntity, ScramCredential, ScramKey};
 use metadata_core::record::{

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control_protocol::{ChangeReport, ControlRequest, FinalizeReport, TakeoverReport, TakeoverRequest};
-use controller::change::MetadataChange;
+use controller_engine::change::MetadataChange;
 use diagnostics::{ExitStatus, Failure};
 use kafka_config::Properties;
 use serde::de::DeserializeOwned;

@@ -5,7 +5,7 @@
 mod custom_controller;
 
 use broker_registry::BrokerServiceKind;
-use controller::{Controller, ControllerConfig, RunOptions};
+use controller_engine::{Controller, ControllerConfig, RunOptions};
 use kafka_config::Properties;
 use migration::DriverState;
 use stand_ins::seed;

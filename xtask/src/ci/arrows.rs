@@ -29,7 +29,7 @@ const TEST_BENCH: [(&str, &str); 15] = [
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 36] = [
+const ARROWS: [(&str, &str); 37] = [
     ("connection-slots", ""),
     ("diagnostics", ""),
     ("local-process", ""),
@@ -72,35 +72,36 @@ const ARROWS: [(&str, &str); 36] = [
     ("rollout", "checks control-protocol diagnostics kafka-common kafka-config metadata-core"),
     ("terminal", "checks control-protocol diagnostics metadata-core migration"),
     (
-        "controller",
+        "controller-engine",
         "broker-registry broker-service checks connection-slots control-protocol data-directory decisions diagnostics \
          fencing kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
          zk-session znodes",
     ),
     (
         "deployment",
-        "checks control-protocol controller data-directory diagnostics kafka-common kafka-config kafka-log kafka-wire \
+        "checks control-protocol controller-engine data-directory diagnostics kafka-common kafka-config kafka-log kafka-wire \
          launch metadata-core rollout store-kraft zk-session",
     ),
     ("rollout-sim", "control-protocol diagnostics kafka-config metadata-core restart-control rollout"),
     (
         "preflight",
-        "checks control-protocol controller data-directory deployment diagnostics fencing kafka-config kafka-log \
+        "checks control-protocol controller-engine data-directory deployment diagnostics fencing kafka-config kafka-log \
          kafka-wire metadata-core restart-control rollout store-zk zk-session znodes",
     ),
     (
         "offline",
-        "checks control-protocol controller data-directory deployment diagnostics fencing kafka-config kafka-log \
+        "checks control-protocol controller-engine data-directory deployment diagnostics fencing kafka-config kafka-log \
          kafka-wire launch metadata-core preflight store-zk terminal zk-session znodes",
     ),
     (
         "planning",
-        "checks control-protocol controller data-directory deployment diagnostics kafka-config kafka-log \
+        "checks control-protocol controller-engine data-directory deployment diagnostics kafka-config kafka-log \
          metadata-core migration preflight restart-control rollout zk-session znodes",
     ),
+    ("controller", "broker-service controller-engine migration store-zk zk-session znodes"),
     (
         "zk2kraft",
-        "broker-service checks control-protocol controller data-directory deployment diagnostics kafka-config \
+        "broker-service checks control-protocol controller-engine data-directory deployment diagnostics kafka-config \
          kafka-log kafka-wire metadata-core migration offline planning preflight restart-control rollout rollout-sim \
          store-zk terminal zk-session znodes",
     ),
@@ -111,14 +112,14 @@ const NOT_BELOW: [(&str, &[&str]); 6] = [
     // It must not know any store.
     ("migration", &["openraft", "sled", "store-kraft", "store-zk", "zookeeper-client"]),
     ("decisions", &["migration"]),
-    ("checks", &["broker-service", "controller", "decisions", "store-kraft", "store-zk"]),
-    ("control-protocol", &["broker-service", "controller", "store-kraft", "store-zk"]),
-    ("rollout", &["broker-service", "controller", "store-kraft", "store-zk"]),
-    ("terminal", &["broker-service", "controller", "rollout", "store-kraft", "store-zk"]),
+    ("checks", &["broker-service", "controller-engine", "decisions", "store-kraft", "store-zk"]),
+    ("control-protocol", &["broker-service", "controller-engine", "store-kraft", "store-zk"]),
+    ("rollout", &["broker-service", "controller-engine", "store-kraft", "store-zk"]),
+    ("terminal", &["broker-service", "controller-engine", "rollout", "store-kraft", "store-zk"]),
 ];
 
 /// The same for crates whose tests may use those packages.
-const NOT_BELOW_OUTSIDE_TESTS: [(&str, &[&str]); 1] = [("deployment", &["controller", "terminal"])];
+const NOT_BELOW_OUTSIDE_TESTS: [(&str, &[&str]); 1] = [("deployment", &["controller-engine", "terminal"])];
 
 /// The program, at the top of every chain of the product.
 const PROGRAM: &str = "zk2kraft";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use control_protocol::StatusReport;
-use controller::{
+use controller_engine::{
     Controller, ControllerConfig, ControllerEnd, PortInterceptor, RunOptions, RunningController, peak_resident_bytes,
 };
 use data_directory::hand_over::KAFKA_PROPERTIES;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control_protocol::{ControlRequest, RollbackOrder, RollbackReport, ask, describe_rollback, operator};
-use controller::audit::AuditLog;
-use controller::{PortInterceptor, check_nothing_to_roll_back, inspect_cluster, roll_back_on_disk};
+use controller_engine::audit::AuditLog;
+use controller_engine::{PortInterceptor, check_nothing_to_roll_back, inspect_cluster, roll_back_on_disk};
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;
 use metadata_core::rollback::RollbackStartState;

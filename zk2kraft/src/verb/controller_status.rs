@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use control_protocol::{ControlRequest, ask};
-use controller::read_status_on_disk;
+use controller_engine::read_status_on_disk;
 use terminal::{Shell, VerbResult, fields_of};
 
 use super::directory;

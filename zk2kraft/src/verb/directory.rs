@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use controller::ControllerOptions;
+use controller_engine::ControllerOptions;
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;
 use terminal::Shell;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use control_protocol::{ControlRequest, SyncedReport, VerifyReport, ask};
-use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, compare_on_disk};
+use controller_engine::control::ProgressReporter;
+use controller_engine::{ComparisonDetail, compare_on_disk};
 use deployment::controller_client::ControllerClient;
 use deployment::setup::MigrationSetup;
 use diagnostics::{Failure, FailureFields, OperatorAction};

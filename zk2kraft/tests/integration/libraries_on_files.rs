@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-const LIBRARIES: [&str; 19] = [
+const LIBRARIES: [&str; 20] = [
     "broker-registry",
     "fencing",
     "libs/controller/broker-service",
@@ -11,6 +11,7 @@ const LIBRARIES: [&str; 19] = [
     "libs/controller/controller",
     "libs/controller/data-directory",
     "libs/controller/decisions",
+    "libs/controller/engine",
     "libs/shared/diagnostics",
     "libs/kafka/kafka-common",
     "libs/kafka/kafka-config",

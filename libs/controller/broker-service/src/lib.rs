@@ -26,6 +26,7 @@ pub mod channel;
 #[cfg(test)]
 #[path = "../../../kafka/kafka-wire/src/golden.rs"]
 mod golden;
+pub mod hooks;
 pub mod proof;
 pub mod serve;
 pub mod settings;

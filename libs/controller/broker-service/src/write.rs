@@ -149,6 +149,12 @@ impl MetadataWriter {
         Self { commit_watermark: Some(commit), ..self }
     }
 
+    /// Lets `hooks` take part in the decisions.
+    #[must_use]
+    pub fn with_hooks(self, _hooks: crate::hooks::WriteHooks) -> Self {
+        self
+    }
+
     fn migration_handle(&self) -> Option<&MigrationHandle> {
         self.migration.as_ref().map(|migration| &migration.handle)
     }

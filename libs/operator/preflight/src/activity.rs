@@ -1,7 +1,7 @@
 //! Checks that the cluster of a ZooKeeper is stopped, and that no migration of it is under way.
 
 use checks::{CheckOccasion, ClusterFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationTraces, check_part};
-use controller::{ClusterSummary, inspect_cluster};
+use controller_engine::{ClusterSummary, inspect_cluster};
 use diagnostics::Failure;
 use metadata_core::id::{NodeId, Offset, TimestampMs};
 use zk_session::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};

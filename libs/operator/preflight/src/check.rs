@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, MigrationProcedure, check_all};
-use controller::{describe_controllers, read_client_security};
+use controller_engine::{describe_controllers, read_client_security};
 use deployment::setup::MigrationSetup;
 use diagnostics::{AcceptedFindings, Code, Failure};
 use kafka_config::BrokerConfig;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::ClusterFacts;
-use controller::{describe_controllers, read_client_security};
+use controller_engine::{describe_controllers, read_client_security};
 use deployment::hosts::BrokerHost;
 use deployment::kubernetes::FoundStatefulSet;
 use deployment::machine::RemoteMachine;

@@ -9,7 +9,9 @@ use checks::{
     BrokerFile, ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationProcedure,
 };
 use control_protocol::explain_store_error;
-use controller::{ClusterSummary, check_topic_config, find_stuck_deletions, gather_start_facts, inspect_cluster};
+use controller_engine::{
+    ClusterSummary, check_topic_config, find_stuck_deletions, gather_start_facts, inspect_cluster,
+};
 use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use futures::future::join_all;

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use checks::{CheckOccasion, ControllerRoleHolder, MarkerState, check, group_findings};
 use chrono::Utc;
 use control_protocol::roll::{FindingSummary, ReplicaSync};
-use controller::inspect_cluster;
+use controller_engine::inspect_cluster;
 use deployment::setup::MigrationSetup;
 use diagnostics::{Code, Failure};
 use metadata_core::id::NodeId;

@@ -54,7 +54,7 @@ fn controllers(lines: &str) -> ControllerFacts {
     let file = Properties::parse(&format!("authorizer.class.name=\n{lines}")).unwrap();
     ControllerFacts {
         ids: [NodeId(3000)].into(),
-        ..controller::describe_controllers(&QuorumConfig::of(file).unwrap()).unwrap()
+        ..controller_engine::describe_controllers(&QuorumConfig::of(file).unwrap()).unwrap()
     }
 }
 
@@ -393,7 +393,7 @@ async fn who_may_not_write_is_told_who_may() {
 }
 
 mod on_files {
-    use controller::{Controller, ControllerOptions};
+    use controller_engine::{Controller, ControllerOptions};
     use data_directory::data_dir::DataDir;
     use kafka_config::controller_config::ControllerConfig;
 
@@ -443,9 +443,10 @@ mod on_files {
 
             let zookeeper =
                 ZooKeeperTarget { settings: options.settings.clone(), connector: Arc::clone(&options.connector) };
-            let planned =
-                controller::describe_controllers(&QuorumConfig::of(Properties::parse(&shared).unwrap()).unwrap())
-                    .unwrap();
+            let planned = controller_engine::describe_controllers(
+                &QuorumConfig::of(Properties::parse(&shared).unwrap()).unwrap(),
+            )
+            .unwrap();
             let cluster = gather(&zookeeper, &planned, Vec::new(), &ChannelSecurity::default()).await.unwrap();
             let mut named = check_all(&cluster.facts);
             named.retain(|finding| finding.severity == Severity::Blocker);

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use controller::inspect_cluster;
+use controller_engine::inspect_cluster;
 use deployment::machine::ContainerTunnel;
 use deployment::setup::MigrationSetup;
 use diagnostics::Failure;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use checks::ControllerFacts;
-use controller::{BrokerServiceOptions, Controller, ControllerOptions};
+use controller_engine::{BrokerServiceOptions, Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;
 use kafka_config::{Properties, SecurityProtocol};

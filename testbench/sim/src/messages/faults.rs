@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::reasons_of;
+use controller_engine::reasons_of;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;

@@ -2,7 +2,7 @@
 //! producers write, machines fail, and an operator takes over, restarts brokers, finalizes or rolls back. Half of the histories
 //! that end with a rollback go on with a second migration.
 //!
-//! The controllers are the real [`controller::Controller`], and speak Kafka's protocol with the brokers. Everything
+//! The controllers are the real [`controller_engine::Controller`], and speak Kafka's protocol with the brokers. Everything
 //! around them is a model:
 //!
 //! | module | what it stands for |

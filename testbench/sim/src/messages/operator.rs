@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control_protocol::roll::{MessageState, RollQuestion};
-use controller::{Controller, RollbackOrder, TakeoverRequest};
+use controller_engine::{Controller, RollbackOrder, TakeoverRequest};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;

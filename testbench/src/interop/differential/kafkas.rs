@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{InteropLab, TOKEN_SECRET, failed};
-use controller::inspect_cluster;
+use controller_engine::inspect_cluster;
 use diagnostics::Failure;
 use metadata_core::metadata_version::MetadataVersion;
 use stand_ins::seed::{HeldBrokers, SeedBroker};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster::{
     ClusterFixture as _, REACTION_MAX, TestBroker, failed, holds_within, raise_metadata_version, read_metadata_version,
 };
-use controller::peak_resident_bytes_of;
+use controller_engine::peak_resident_bytes_of;
 use diagnostics::Failure;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use controller::change::ConfigTarget::{self, AllBrokers, Broker, Topic};
-use controller::change::CredentialMechanism::Sha512;
-use controller::change::MetadataChange::{
+use controller_engine::change::ConfigTarget::{self, AllBrokers, Broker, Topic};
+use controller_engine::change::CredentialMechanism::Sha512;
+use controller_engine::change::MetadataChange::{
     self, AddAcl, AddPartitions, DeleteConfigs, DeleteScram, DeleteTopic, Reassign, SetConfigs, SetScram,
 };
-use controller::change::{
+use controller_engine::change::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, SaltedPassword, Secret,
 };
 use diagnostics::ExitStatus;

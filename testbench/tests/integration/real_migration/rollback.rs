@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use controller::zk_store;
+use controller_engine::zk_store;
 use data_directory::data_dir::DataDir;
 use data_directory::rollback_seal::ROLLBACK_FILE;
 use diagnostics::ExitStatus;

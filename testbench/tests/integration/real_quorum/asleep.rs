@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use control_protocol::{ChangeReport, ControlRequest, ask};
-use controller::{RollbackReport, StatusReport, VerifyReport};
+use controller_engine::{RollbackReport, StatusReport, VerifyReport};
 use metadata_core::id::NodeId;
 use stand_ins::seed::PASSWORD_ENCODER_SECRET;
 use testbed::local_quorum::{FleetView, LocalQuorum, LocalQuorumSpec, compare_logs, find_leader_dir, members_in};

@@ -114,7 +114,7 @@ async fn without_a_majority_nothing_is_written_and_the_reason_is_told() {
     for id in others(leader) {
         trio.stop(id).await;
     }
-    let reason = |status: &controller::StatusReport| {
+    let reason = |status: &controller_engine::StatusReport| {
         status.reason.as_ref().is_some_and(|reason| others(leader).iter().all(|id| reason.contains(&id.to_string())))
     };
     let status = trio.until(leader, "it reports which controller is silent", reason).await;

@@ -1,6 +1,6 @@
 //! The log is handed over to Apache Kafka's controllers, and taken back.
 
-use controller::{HandOverOptions, ShutdownReason};
+use controller_engine::{HandOverOptions, ShutdownReason};
 use data_directory::hand_over::{HandOverRecord, SuccessorConfig};
 use diagnostics::ExitStatus;
 use kafka_config::Properties;

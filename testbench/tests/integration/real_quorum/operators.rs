@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use control_protocol::ControlRequest;
 use control_protocol::roll::RollDirection;
-use controller::control::ControlHandler as _;
-use controller::{ProgressReporter, RollbackOrder};
+use controller_engine::control::ControlHandler as _;
+use controller_engine::{ProgressReporter, RollbackOrder};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::change::MetadataChange;
-use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, Controller, ControllerOptions, StatusReport, VerifyReport, inspect_cluster};
+use controller_engine::change::MetadataChange;
+use controller_engine::control::ProgressReporter;
+use controller_engine::{ComparisonDetail, Controller, ControllerOptions, StatusReport, VerifyReport, inspect_cluster};
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;
 use kafka_config::Properties;

@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::Arc;
 
 use control_protocol::TakeoverRequest;
-use controller::{Controller, ControllerOptions};
+use controller_engine::{Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
 use diagnostics::{Code, ExitStatus, Severity};
 use kafka_config::controller_config::ControllerConfig;

@@ -7,8 +7,8 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use control_protocol::roll::{RollObstacle, RollQuestion};
-use controller::control::ControlServer;
-use controller::{Controller, ControllerOptions, TakeoverRequest};
+use controller_engine::control::ControlServer;
+use controller_engine::{Controller, ControllerOptions, TakeoverRequest};
 use data_directory::data_dir::DataDir;
 use diagnostics::{Code, ExitStatus, Failure};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -291,7 +291,7 @@ impl<'a> ClusterUnderTest<'a> {
         let status = controller.watch();
         until("the controller has looked at the cluster", async || {
             let now = status.borrow();
-            now.assessment.is_some() || controller::explain_stop(&now).is_some()
+            now.assessment.is_some() || controller_engine::explain_stop(&now).is_some()
         })
         .await;
         (controller, server)

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
-use controller::testkit::{StoppedLog, read_takeover_order};
+use controller_engine::testkit::{StoppedLog, read_takeover_order};
 use deployment::controller_client::ControllerClient;
 use deployment::ports::ServerPorts;
 use deployment::setup::{MigrationFolder, MigrationSetup};
@@ -95,7 +95,7 @@ pub(super) fn list_permits(log: &StoppedLog) -> Vec<String> {
 
 /// A line for each step in an audit log.
 pub(super) fn describe_audit_log(file: PathBuf) -> Vec<String> {
-    let entries = controller::audit::read(&[file]).unwrap().into_iter();
+    let entries = controller_engine::audit::read(&[file]).unwrap().into_iter();
     entries
         .map(|step| format!("{}: {} {:?}, {}", step.operator, step.command, step.brokers, step.result.unwrap()))
         .collect()

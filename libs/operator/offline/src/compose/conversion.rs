@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use control_protocol::explain_store_error;
-use controller::{ClusterInventory, read_client_security};
+use controller_engine::{ClusterInventory, read_client_security};
 use deployment::machine::ContainerTunnel;
 use diagnostics::{ExitStatus, Failure, failure_of_object};
 use kafka_config::SecurityProtocol;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use control_protocol::explain_store_error;
-use controller::check_topic_config;
+use controller_engine::check_topic_config;
 use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use kafka_log::{DirectoryOccupancy, MetaProperties, occupancy};

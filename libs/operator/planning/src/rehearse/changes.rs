@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::change::{
+use controller_engine::change::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ConfigTarget, CredentialMechanism,
     MetadataChange, QuotaOwner, SaltedPassword, Secret,
 };

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use control_protocol::{RollbackOrder, VerifyReport};
-use controller::change::MetadataChange;
-use controller::control::ProgressReporter;
-use controller::{
+use controller_engine::change::MetadataChange;
+use controller_engine::control::ProgressReporter;
+use controller_engine::{
     ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, compare, explain_stop,
     inspect_cluster, peak_resident_bytes, zk_store,
 };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use checks::{ClientInventory, list_accepted_risks};
 use chrono::Utc;
 use control_protocol::explain_store_error;
-use controller::audit;
+use controller_engine::audit;
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_log::{DirectoryOccupancy, occupancy};
 use preflight::{CheckRequest, CheckResults, check_remaining_steps};

@@ -91,7 +91,8 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         }
         let own =
             file.controller_file((NodeId(3000), "192.0.2.1"), draft.settings.secret(), folder.path().to_str().unwrap());
-        let controllers = controller::describe_controller(&ControllerConfig::of(own.properties).unwrap()).unwrap();
+        let controllers =
+            controller_engine::describe_controller(&ControllerConfig::of(own.properties).unwrap()).unwrap();
         let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
         facts.zookeeper.guarded_resource = broker.get(AUTHORIZER).map(|_| "a topic".to_owned());
         facts.brokers.files.push(BrokerFile { name: "file".into(), config: broker.clone() });

@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use controller::{BrokerServiceOptions, ControllerOptions};
+use controller_engine::{BrokerServiceOptions, ControllerOptions};
 use kafka_config::controller_config::ControllerConfig;
 use kafka_config::{ConfigError, Properties};
 use metadata_core::image::ListenerEndpoint;

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_service::hooks::WriteHooks;
 use checks::{CheckOccasion, ClusterFacts, FactSource, MigrationProcedure, check, check_part, refuse};
 use control_protocol::{ControlRequest, StatusReport, ask};
 use data_directory::data_dir::DataDir;
@@ -27,6 +28,7 @@ use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
 use crate::rollback::ShutdownReason;
 use crate::rollback::next_migration::set_aside;
+use crate::stage_gates::StageGates;
 use crate::startup::inspection::inspect_cluster_if_reachable;
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
@@ -50,6 +52,10 @@ pub struct RunOptions {
     pub accepts_loss: bool,
     #[doc(hidden)]
     pub interceptor: Option<Arc<dyn PortInterceptor>>,
+    /// The program's placement and policies.
+    pub hooks: WriteHooks,
+    /// The program's conditions for each stage.
+    pub gates: StageGates,
     /// The name of the file in failures.
     file: Option<PathBuf>,
     notes: NoteReceiver,
@@ -66,6 +72,8 @@ impl From<ControllerConfig> for RunOptions {
             overrule_zk_governed: false,
             accepts_loss: false,
             interceptor: None,
+            hooks: WriteHooks::default(),
+            gates: StageGates::default(),
             file: None,
             notes: Box::new(|note| tracing::info!("{note}")),
             cancellation: Box::pin(std::future::pending()),
@@ -186,14 +194,23 @@ impl Controller {
             overrule_zk_governed,
             accepts_loss,
             interceptor,
+            hooks,
+            gates,
             file,
             notes,
             cancellation,
         } = config.into();
         let unusable = |error| explain_unusable_file(file.as_deref(), &error);
         let options = ControllerOptions::from_config(&config).map_err(unusable)?;
-        let options =
-            ControllerOptions { unserved_brokers, overrule_zk_governed, accepts_loss, interceptor, ..options };
+        let options = ControllerOptions {
+            unserved_brokers,
+            overrule_zk_governed,
+            accepts_loss,
+            interceptor,
+            hooks,
+            gates,
+            ..options
+        };
         let controllers = describe_controller(&config).map_err(unusable)?;
         let facts =
             check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;

@@ -5,6 +5,7 @@ mod audition;
 mod end;
 mod hand_over;
 mod metrics;
+mod mirrors;
 mod monitoring_server;
 mod on_disk;
 mod operations;
@@ -129,6 +130,8 @@ pub struct Controller {
     write_locks: WriteLocks,
     writer: MetadataWriter,
     rules: ChangeRules,
+    gates: crate::StageGates,
+    mirrors: mirrors::MirrorSet,
     /// The brokers' listeners at which clients find this controller as if it were a broker.
     relay_listeners: BTreeSet<String>,
     data_dir: DataDir,
@@ -293,6 +296,7 @@ impl Controller {
     async fn suspend(&self) {
         self.serving.lock().take();
         self.handle.stop();
+        self.mirrors.stop().await;
         self.client_requests.save().await;
         if let Some(running) = self.running.lock().await.take() {
             match running.await {

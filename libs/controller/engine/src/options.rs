@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use broker_service::hooks::WriteHooks;
 use broker_service::serve::{AdvertisedVoters, RelayEndpoints};
 use broker_service::settings::ServingSettings;
 use checks::ControllerFacts;
@@ -16,6 +17,7 @@ use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
 use crate::interceptor::PortInterceptor;
+use crate::stage_gates::StageGates;
 use crate::zookeeper_store::is_migration_enabled;
 
 /// The options of a controller, besides its directory.
@@ -52,6 +54,10 @@ pub struct ControllerOptions {
     pub successor: Option<SuccessorConfig>,
     /// What stands between the controller and its ports, if anything does.
     pub interceptor: Option<Arc<dyn PortInterceptor>>,
+    /// The embedding program's placement and policies.
+    pub hooks: WriteHooks,
+    /// The embedding program's conditions for each stage.
+    pub gates: StageGates,
 }
 
 impl ControllerOptions {
@@ -72,6 +78,8 @@ impl ControllerOptions {
             serving: ServingSettings::default(),
             successor: None,
             interceptor: None,
+            hooks: WriteHooks::default(),
+            gates: StageGates::default(),
         }
     }
 

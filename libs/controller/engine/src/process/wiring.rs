@@ -180,6 +180,8 @@ impl ControllerBuilder {
                 .iter()
                 .flat_map(|relays| relays.listeners.keys().cloned())
                 .collect(),
+            gates: self.options.gates.clone(),
+            mirrors: Default::default(),
             takeover,
             rollback_context,
             serving: parking_lot::Mutex::new(serving),
@@ -386,6 +388,7 @@ impl ControllerBuilder {
     fn build_writer(&self, gate: &Gate, turns: &WriteLocks, handle: &MigrationHandle) -> MetadataWriter {
         let log = Arc::clone(&self.log);
         let writer = MetadataWriter::new(Arc::<dyn QuorumLog>::clone(&log), gate.clone(), turns.clone());
+        let writer = writer.with_hooks(self.options.hooks.clone());
         writer.sharing_settings(handle.clone(), self.takes_over()).committing_watermarks(Arc::new(move |end| {
             let log = Arc::clone(&log);
             Box::pin(async move { log.commit_watermark(end).await })
