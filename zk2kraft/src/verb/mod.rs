@@ -26,8 +26,8 @@ mod verify;
 
 use std::sync::Arc;
 
-use ::controller::PortInterceptor;
 use clap::Subcommand;
+use controller_engine::PortInterceptor;
 use terminal::{Shell, VerbResult};
 
 use crate::program::{VerbSet, on_tokio};
