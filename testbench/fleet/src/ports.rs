@@ -3,20 +3,18 @@
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use async_trait::async_trait;
 use control_protocol::roll::RollQuestion;
-use control_protocol::{ControlRequest, HandOverOutcome, ask};
-use controller_engine::BrokerModes;
+use control_protocol::{ControlRequest, StatusReport, ask};
 use deployment::controller_client::ControllerClient;
 use deployment::setup::example_file;
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{NodeId, TimestampMs};
 use rollout::port::{
-    CheckOutcome, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
-    ZooKeeperHealth, ZooKeeperState,
+    CheckOutcome, ClusterInspector, EmbeddedControllers, OperatorConsole, ZooKeeperHealth, ZooKeeperState,
 };
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use testbed::local_quorum::data_dir;
@@ -61,7 +59,11 @@ impl<'a> FleetPorts<'a> {
 
     /// Begins a run that may restart these brokers.
     pub(super) fn begin(&self, brokers: &[i32]) -> Rollout<'_> {
-        let route = MigrationRoute { cluster: self.fleet.brokers.cluster_id().to_owned(), ..MigrationRoute::default() };
+        let route = MigrationRoute {
+            cluster: self.fleet.brokers.cluster_id().to_owned(),
+            has_embedded_controllers: true,
+            ..MigrationRoute::default()
+        };
         // Stand-ins have neither metrics nor logs.
         let accepted = [diagnostics::Acceptance::new(diagnostics::Code::ClientsUnknown, '*')].into_iter().collect();
         let restarts =
@@ -162,118 +164,16 @@ impl ClusterInspector for FleetPorts<'_> {
 }
 
 #[async_trait(?Send)]
-impl ControllerServers for FleetPorts<'_> {
-    fn list_controllers(&self) -> Vec<(NodeId, String)> {
-        IDS.map(|id| (NodeId(id), format!("controller {id}"))).into()
+impl EmbeddedControllers for FleetPorts<'_> {
+    fn list_members(&self) -> Vec<NodeId> {
+        IDS.map(NodeId).into()
     }
 
-    fn name_log_command(&self, _: NodeId) -> Option<String> {
-        None
+    async fn read_status(&self, id: NodeId) -> Result<Option<StatusReport>, Failure> {
+        ask(&data_dir(self.folder, id), &ControlRequest::Status, |_| {}).await
     }
 
-    async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure> {
-        let status = ask(&data_dir(self.folder, id), &ControlRequest::Status, |_| {}).await?;
-        Ok(ControllerState { data_dir: DataDirState::Ours, has_program: true, status, ..ControllerState::default() })
-    }
-
-    async fn read_release(&self, _: NodeId) -> Result<KafkaRelease, Failure> {
-        Ok(KafkaRelease::V3_9)
-    }
-
-    async fn check_kafka(&self, _: NodeId) -> Result<(), Failure> {
-        Ok(())
-    }
-
-    async fn find_outdated(&self, _: NodeId) -> Result<OutdatedFiles, Failure> {
-        Ok(OutdatedFiles::default())
-    }
-
-    async fn install(&self, _: NodeId, _: &OutdatedFiles) -> Result<(), Failure> {
-        refuse("install")
-    }
-
-    async fn keep_files(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("keep_files")
-    }
-
-    async fn restore_kept_files(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("restore_kept_files")
-    }
-
-    async fn discard_kept_files(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("discard_kept_files")
-    }
-
-    async fn audition(&self, _: NodeId, _: &std::collections::BTreeSet<NodeId>) -> Result<(), Failure> {
-        refuse("audition")
-    }
-
-    async fn replace_program(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("replace_program")
-    }
-
-    async fn save_setup(&self, _: NodeId) -> Result<(), Failure> {
-        Ok(())
-    }
-
-    /// Every controller was launched, so one that does not answer yet only needs time.
-    async fn start(&self, _: NodeId) -> Result<(), Failure> {
-        Ok(())
-    }
-
-    async fn stop(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("stop")
-    }
-
-    async fn read_journal(&self, _: NodeId) -> Result<String, Failure> {
-        refuse("read_journal")
-    }
-
-    async fn prepare_kafka(&self, _: NodeId, _: u64) -> Result<(), Failure> {
-        refuse("prepare_kafka")
-    }
-
-    async fn start_kafka(&self, _: NodeId, _: Duration) -> Result<bool, Failure> {
-        refuse("start_kafka")
-    }
-
-    async fn start_kafka_without_log(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("start_kafka_without_log")
-    }
-
-    async fn hand_over_left_behind(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("hand_over_left_behind")
-    }
-
-    async fn confirm_hand_over(&self, _: NodeId) -> Result<HandOverOutcome, Failure> {
-        refuse("confirm_hand_over")
-    }
-
-    async fn read_brokers(&self, _: NodeId) -> Result<BrokerModes, Failure> {
-        refuse("read_brokers")
-    }
-
-    async fn raise_features(&self, _: NodeId, _: KafkaRelease) -> Result<(), Failure> {
-        refuse("raise_features")
-    }
-
-    async fn complete_rollback(&self, _: NodeId) -> Result<Vec<String>, Failure> {
-        refuse("complete_rollback")
-    }
-
-    async fn read_audit_log(&self, _: NodeId) -> Result<Vec<u8>, Failure> {
-        refuse("read_audit_log")
-    }
-
-    async fn make_report(&self, _: NodeId, _: &[u8], _: &str) -> Result<String, Failure> {
-        refuse("make_report")
-    }
-
-    async fn remove_beside_kafka(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("remove_beside_kafka")
-    }
-
-    async fn remove_everything(&self, _: NodeId) -> Result<(), Failure> {
-        refuse("remove_everything")
+    fn name_successor(&self) -> KafkaRelease {
+        KafkaRelease::V3_9
     }
 }

@@ -83,6 +83,7 @@ impl<'a> MachinePorts<'a> {
             release: release.rsplit('/').next().unwrap_or_default().to_owned(),
             uses_migration_mode: brokers.migration_mode,
             has_restarts_by_operator: self.setup.file.restarts_by_operator,
+            has_embedded_controllers: false,
         };
         Rollout::new(
             route,

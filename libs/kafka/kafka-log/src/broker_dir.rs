@@ -19,7 +19,8 @@ use crate::disk::{DiskContext, FileSystem};
 pub const BACKUP: &str = "meta.properties.zk-backup";
 
 /// Kafka's name for the file with the topic's id.
-pub(super) const PARTITION_METADATA: &str = "partition.metadata";
+/// The file with the topic id in the directory of a replica.
+pub const PARTITION_METADATA: &str = "partition.metadata";
 
 /// Kafka's suffixes for logs that are no longer in use, or not yet (`LocalLog.scala`, `UnifiedLog.scala`).
 const INACTIVE_LOG_SUFFIXES: [&str; 3] = ["-delete", "-future", "-stray"];
@@ -155,25 +156,27 @@ fn parse_replica_dir_name(name: &str) -> Option<(&str, PartitionId)> {
     Some((topic, PartitionId(number)))
 }
 
-/// Reads `partition.metadata` (`PartitionMetadataFile.java`): two lines, `version: 0` and `topic_id: ID`.
 fn read_topic_id(path: &Path) -> Result<Option<TopicId>> {
     let text = match fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.context("read", path)?,
     };
-    let words: Vec<_> = text.split_whitespace().collect();
-    let id = match words.as_slice() {
-        ["version:", "0", "topic_id:", id] => id.parse::<Uuid>().ok(),
-        _ => None,
-    };
-    let Some(id) = id else {
+    let Some(id) = parse_topic_id(&text) else {
         let message = format!(
             "{} is not a valid partition.metadata; remove it, and the topic id from the cluster's metadata is used",
             path.display()
         );
         return Err(Error::not_applied(ErrorKind::Invalid, message));
     };
-    Ok(Some(TopicId(id)))
+    Ok(Some(id))
+}
+
+/// The id in the text of a `partition.metadata` (`PartitionMetadataFile.java`): two lines, `version: 0` and `topic_id: ID`.
+pub fn parse_topic_id(text: &str) -> Option<TopicId> {
+    match Vec::from_iter(text.split_whitespace()).as_slice() {
+        ["version:", "0", "topic_id:", id] => id.parse::<Uuid>().ok().map(TopicId),
+        _ => None,
+    }
 }
 
 /// Writes the topic's id into the directory of a replica, durably.

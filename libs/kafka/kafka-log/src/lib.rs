@@ -32,7 +32,9 @@ pub(crate) mod segment;
 pub mod snapshot;
 pub mod writer;
 
-pub use broker_dir::{BACKUP, BrokerDir, ReplicaDir, convert, is_metadata_log, write_topic_id};
+pub use broker_dir::{
+    BACKUP, BrokerDir, PARTITION_METADATA, ReplicaDir, convert, is_metadata_log, parse_topic_id, write_topic_id,
+};
 pub use combined::{
     is_metadata_log_used, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
 };

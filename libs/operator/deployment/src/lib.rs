@@ -6,6 +6,7 @@
 //! - [`change`] makes the changes that `hosts` plans, or leaves them to the operator.
 //! - [`ports`] implements the traits of `rollout` with these parts.
 //! - [`containers`] reads a broker in a container, and [`kubernetes`] changes a StatefulSet.
+//! - [`embedded`] plans the files of brokers that another program restarts.
 //! - [`restart`] converts a broker's settings to KRaft mode, and applies the checks before its restart.
 //! - [`installation`] reads what stays on the machines after a migration.
 //! - [`agent`] is the Java agent that a broker in KRaft mode needs beside releases before 3.5.
@@ -16,6 +17,7 @@ pub mod agent;
 pub mod change;
 pub mod containers;
 pub mod controller_client;
+pub mod embedded;
 mod file_names;
 pub mod hosts;
 pub mod installation;

@@ -23,6 +23,15 @@ pub(crate) fn convert_to_kraft_mode(text: &str) -> String {
     replace_line_prefixes(text, [("version=0", "version=1"), ("broker.id=", "node.id=")])
 }
 
+/// The file with which an old release starts again, on a broker with this number of `disks`.
+pub(crate) fn derive_for_return(text: &str, disks: usize, keeps_directory_id: bool) -> String {
+    if disks > 1 || is_for_kraft_mode(text) {
+        convert_to_zookeeper_mode(text, keeps_directory_id)
+    } else {
+        text.to_owned()
+    }
+}
+
 /// Converts the file to version 0. `directory.id` is removed unless `keeps_directory_id`, because KRaft mode has given
 /// each log directory its own, and releases before 3.7 don't start unless all have the same file.
 pub(crate) fn convert_to_zookeeper_mode(text: &str, keeps_directory_id: bool) -> String {

@@ -36,6 +36,9 @@ pub struct MigrationRoute {
     /// Whether the operator changes the machines. A run then ends at each change, and the operator makes it before the
     /// next run.
     pub has_restarts_by_operator: bool,
+    /// Whether another program runs the controllers. The stages then install, start and remove none. That program also starts
+    /// Kafka's controllers, so a run ends with the hand-over, or when the brokers have the controller role back.
+    pub has_embedded_controllers: bool,
 }
 
 /// What the operator has chosen for one run.

@@ -61,6 +61,8 @@ impl Rollout<'_> {
     /// controllers refuse to give the role back, or something is left to do on a machine that can't be reached.
     pub async fn roll_back(&self) -> Result<RollbackCompletion, Failure> {
         match self.walk_backwards().await {
+            // The program's controllers end by themselves, and their directories are its own.
+            Ok(_) if self.route.has_embedded_controllers => Ok(RollbackCompletion::Complete),
             Ok(survey) => self.conclude_rollback(&survey),
             Err(failure) => Err(self.add_outage(failure).await),
         }

@@ -36,6 +36,10 @@ impl Rollout<'_> {
     }
 
     pub(crate) fn show_towards(&self, direction: RollDirection, survey: &ClusterSurvey) {
+        // The screen is about machines and commands, which such a program does not have.
+        if self.route.has_embedded_controllers {
+            return;
+        }
         self.console.print("");
         self.print_lines(&self.describe_towards(direction, survey));
         self.console.print("");

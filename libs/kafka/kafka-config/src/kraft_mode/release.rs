@@ -20,6 +20,14 @@ impl KafkaRelease {
     /// The last release line that supports ZooKeeper.
     pub const V3_9: Self = Self { major: 3, minor: 9 };
 
+    /// The first release to which the rules of `target` apply.
+    pub fn first_of(target: TargetRelease) -> Self {
+        match target {
+            TargetRelease::Kafka3_9 => Self::V3_9,
+            TargetRelease::Kafka4 => Self { major: 4, minor: 0 },
+        }
+    }
+
     /// Whether it supports only KRaft, and none of the settings that went with ZooKeeper.
     pub fn is_4(self) -> bool {
         self.major >= 4

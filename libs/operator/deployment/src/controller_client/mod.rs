@@ -1,20 +1,22 @@
 //! Finds the active one among the controllers of `zk2kraft.toml`, and sends it requests.
 
 mod connection;
-mod port;
 
 use std::time::Duration;
 
-use control_protocol::{ControlRequest, HealthReport, RequestProgress, StatusReport, TakeoverReport};
+use async_trait::async_trait;
+use control_protocol::{ControlRequest, HealthReport, RequestProgress, StatusReport};
 use diagnostics::{ExitStatus, Failure};
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use parking_lot::Mutex;
+use rollout::port::ControlChannel;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::connection::RemoteController;
-use crate::setup::MigrationFile;
+use crate::setup::{MigrationFile, QUORUM};
 
 /// How long an election may take.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -115,7 +117,7 @@ impl ControllerClient {
 
     /// Sends [`ControlRequest::TakeOver`] or [`ControlRequest::CheckTakeover`]. If the leader changes before it has
     /// answered, the request is sent to the next leader.
-    async fn send_takeover_request(&self, request: &ControlRequest) -> Result<TakeoverReport, Failure> {
+    async fn send_takeover_request<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure> {
         let mut leader = match self.find_leader().await {
             // An election may be under way.
             Err(no_leader) if no_leader.exit() == ExitStatus::Blocked => {
@@ -125,7 +127,7 @@ impl ControllerClient {
         };
 
         loop {
-            let answer = leader.ask::<TakeoverReport>(request).await;
+            let answer = leader.ask::<T>(request).await;
             // If there was no answer, the next leader continues by itself, so we ask that one. A refusal counts as an
             // answer.
             let is_answered = match &answer {
@@ -154,6 +156,22 @@ impl ControllerClient {
             }
         }
         None
+    }
+}
+
+#[async_trait(?Send)]
+impl ControlChannel for ControllerClient {
+    async fn send<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure> {
+        match request {
+            ControlRequest::TakeOver { .. } | ControlRequest::CheckTakeover { .. } => {
+                self.send_takeover_request(request).await
+            }
+            _ => self.ask(request).await,
+        }
+    }
+
+    fn locate_voter(&self, id: NodeId) -> Option<String> {
+        Some(self.file.advertised_address(QUORUM, id))
     }
 }
 

@@ -93,14 +93,8 @@ impl LogFiles {
     /// Changes each `meta.properties` that an old release would not start with. Unless `keeps_directory_id`, this also
     /// removes the directory ids, because releases before 3.7 need the same file on all disks.
     pub(crate) fn plan_return(&self, keeps_directory_id: bool) -> Vec<MachineStep> {
-        let has_several_disks = self.meta_properties.len() > 1;
-        self.edit_meta_properties(|text| {
-            if has_several_disks || meta_properties::is_for_kraft_mode(text) {
-                meta_properties::convert_to_zookeeper_mode(text, keeps_directory_id)
-            } else {
-                text.to_owned()
-            }
-        })
+        let disks = self.meta_properties.len();
+        self.edit_meta_properties(|text| meta_properties::derive_for_return(text, disks, keeps_directory_id))
     }
 
     fn edit_meta_properties(&self, edit: impl Fn(&str) -> String) -> Vec<MachineStep> {

@@ -104,10 +104,21 @@ impl<'a> RestartGate<'a> {
     /// # Errors
     /// As [`prepare_on_machine`].
     pub async fn pass_on_machine(
-        mut self,
+        self,
         file: &MigrationFile,
         host: &dyn BrokerInspector,
         old: &BrokerConfig,
+    ) -> Result<PreparedConfig, Failure> {
+        self.pass(host, old, &file.advertised_addresses(&file.controllers.listener), file.target_release()).await
+    }
+
+    /// `controllers` are the addresses that the broker must be able to reach.
+    pub(crate) async fn pass(
+        mut self,
+        host: &dyn BrokerInspector,
+        old: &BrokerConfig,
+        controllers: &[String],
+        target: TargetRelease,
     ) -> Result<PreparedConfig, Failure> {
         let new = match old.get("process.roles") {
             None => self.convert(old)?,
@@ -118,8 +129,7 @@ impl<'a> RestartGate<'a> {
             return Err(config_rejected_failure(self.id, refusals));
         }
 
-        let (mut machine, dirs) =
-            host.inspect(Some(&new), &file.advertised_addresses(&file.controllers.listener)).await;
+        let (mut machine, dirs) = host.inspect(Some(&new), controllers).await;
         // A broker that is down has no request counts, and that is fine. But if it has just answered the controller,
         // and we can't find its process, then it has counts that we have failed to read.
         let runs_on_zookeeper =
@@ -134,7 +144,7 @@ impl<'a> RestartGate<'a> {
 
         self.facts.machines.push(machine);
         self.facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
-        self.facts.controllers.target = file.target_release();
+        self.facts.controllers.target = target;
         self.apply_rules()?;
 
         // A topic that is being created or deleted lacks its id for a moment, so we look a second time.
@@ -235,7 +245,7 @@ impl<'a> RestartGate<'a> {
 
 /// The target release in the controllers' file. It needs no validation here, because the controllers refuse an invalid
 /// value.
-fn find_target(controller: &Properties) -> TargetRelease {
+pub fn find_target(controller: &Properties) -> TargetRelease {
     controller.get(keys::TARGET_RELEASE).and_then(|value| value.trim().parse().ok()).unwrap_or_default()
 }
 

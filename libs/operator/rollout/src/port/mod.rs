@@ -9,20 +9,24 @@
 //! [`AwaitsOperator`](diagnostics::ExitStatus::AwaitsOperator) for as long as there is something to do there.
 
 mod brokers;
+mod channel;
 mod clients;
 mod cluster;
 mod console;
 mod controllers;
+mod embedded;
 mod quorum;
 pub(crate) mod timed;
 
 pub use self::brokers::{
     BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile,
 };
+pub use self::channel::ControlChannel;
 pub use self::clients::{ClientCounters, ClientReading, ErrorCount, FAILED_LOGIN, RefusalLog, RefusedClient};
 pub use self::cluster::{
     BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState,
 };
 pub use self::console::OperatorConsole;
 pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
+pub use self::embedded::EmbeddedControllers;
 pub use self::quorum::{ActiveController, RoleReturn};

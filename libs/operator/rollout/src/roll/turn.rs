@@ -185,7 +185,10 @@ impl<'a> BrokerRoll<'a> {
                 if file.is_for_kraft_mode() {
                     (target, file.clone())
                 } else {
-                    (target, file.convert(&config.settings, &state.location))
+                    // An embedding program replaces the file, so the old one is only left among our copies.
+                    let copy = format!("{}/old.properties", state.copies);
+                    let source = if self.rollout.route.has_embedded_controllers { &copy } else { &state.location };
+                    (target, file.convert(&config.settings, source))
                 }
             }
             (RollGoal::ZooKeeper, ClusterView::Report(_)) => {

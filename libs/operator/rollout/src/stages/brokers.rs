@@ -1,5 +1,6 @@
 //! The stage `brokers`: the roll into KRaft mode, and back.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
@@ -13,8 +14,9 @@ use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};
+use crate::context::for_each_broker;
 use crate::port::BrokerState;
-use crate::port::timed::QUERY;
+use crate::port::timed::{QUERY, WORK};
 use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, MemberMode, list_needs};
 use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
 use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
@@ -177,6 +179,32 @@ impl MigrationStage for BrokersStage {
                 .await?;
         }
         BrokerRoll::new(rollout, RollGoal::ZooKeeper, authority).run().await
+    }
+}
+
+impl Rollout<'_> {
+    /// Converts and checks every broker's settings, as before its restart. This is for brokers that the check of the cluster can't
+    /// reach, so that a cluster which can't cross is refused before the takeover. Returns what the operator should know.
+    ///
+    /// # Errors
+    /// Lists each broker that could not be restarted.
+    pub async fn check_broker_files(&self) -> Result<Vec<String>, Failure> {
+        let check = async |id| {
+            let baseline = self.leader.call("the controllers' file", QUERY, |port| port.record_baseline(id)).await?;
+            let what = format!("the check of broker {id}");
+            self.brokers.call(what, WORK, |port| port.derive_kraft_config(id, &baseline)).await
+        };
+
+        let mut remarks = BTreeSet::new();
+        let mut failures = Vec::new();
+        for (_, checked) in for_each_broker(self.brokers.call_locally(|port| port.list_brokers()), check).await {
+            match checked {
+                Ok(config) => remarks.extend(config.remarks),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        refuse_all(Failure::blocked("not every broker could be restarted into KRaft mode"), &failures)?;
+        Ok(remarks.into_iter().collect())
     }
 }
 

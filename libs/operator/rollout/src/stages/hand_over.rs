@@ -61,6 +61,10 @@ impl MigrationStage for HandOverStage {
         if !has_begun(&survey.controllers) {
             rollout.run_unless_interrupted(rollout.wait_for_brokers(survey)).await?;
         }
+        if rollout.route.has_embedded_controllers {
+            let release = rollout.find_release(&survey.controllers).await?;
+            return rollout.ask_for_hand_over(release).await.map(ControlFlow::Break);
+        }
         if !survey.controllers.is_any_handed_over()
             && let Err(failure) = rollout.hand_log_over(&survey.controllers).await
         {
@@ -156,6 +160,11 @@ impl Rollout<'_> {
             .await
     }
 
+    async fn ask_for_hand_over(&self, release: KafkaRelease) -> Result<(), Failure> {
+        let options = HandOverOptions { dry_run: false, accepted: self.list_accepted_for_ending() };
+        self.leader.call("the hand-over", HAND_OVER_TIMEOUT, |port| port.hand_over(release, options)).await.map(drop)
+    }
+
     /// Asks our controllers to hand over, while each machine waits by itself for our controller to stop, and then
     /// starts Kafka's. So the cluster gets Kafka's controllers even if this process is killed.
     async fn hand_log_over(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
@@ -170,19 +179,17 @@ impl Rollout<'_> {
         ));
         self.console.announce(MessageCode::HandingOver.name());
         let mut starts = pin!(join_all(machines.iter().map(|machine| self.start_kafka(machine, HAND_OVER_TIMEOUT))));
-        let options = HandOverOptions { dry_run: false, accepted: self.list_accepted_for_ending() };
-        let mut asking =
-            pin!(self.leader.call("the hand-over", HAND_OVER_TIMEOUT, |port| port.hand_over(release, options)));
+        let mut asking = pin!(self.ask_for_hand_over(release));
         tokio::select! {
             biased;
-            _ = &mut starts => asking.await.map(drop),
+            _ = &mut starts => asking.await,
             answer = &mut asking => {
                 // Wait only briefly for controllers that have missed the hand-over. The next step starts them, and
                 // reports any failure.
                 if timeout(STRAGGLER_TIMEOUT, starts).await.is_err() {
                     self.console.print_event("not every machine has started Kafka's controller: checking them again");
                 }
-                answer.map(drop)
+                answer
             }
         }
     }

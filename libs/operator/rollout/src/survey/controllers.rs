@@ -172,15 +172,19 @@ impl ControllerSurvey {
         self.leader()?.quorum.as_ref()?.members.iter().find(|member| member.id == id.0)
     }
 
+    /// Whether the leader hears from every controller, and counts its vote.
+    pub(crate) fn is_in_step(&self) -> bool {
+        self.leader().and_then(|status| status.quorum.as_ref()).is_some_and(|quorum| {
+            quorum.describe_silent_members().is_empty() && self.machines.iter().all(|machine| self.is_voter(machine.id))
+        })
+    }
+
     /// Whether every controller runs, and follows one leader.
     pub(crate) fn is_quorum_complete(&self) -> bool {
-        let is_in_step = self.leader().and_then(|status| status.quorum.as_ref()).is_some_and(|quorum| {
-            quorum.describe_silent_members().is_empty() && self.machines.iter().all(|machine| self.is_voter(machine.id))
-        });
         let runs = |machine: &SurveyedMachine| {
             machine.status().is_some() && machine.data_dir() != Some(DataDirState::RolledBack)
         };
-        is_in_step && self.machines.iter().all(runs)
+        self.is_in_step() && self.machines.iter().all(runs)
     }
 
     /// Whether a rollback is still possible; `None` if that is unknown, because a log may exist but no controller

@@ -28,8 +28,11 @@ impl MigrationStage for ControllersStage {
         StageName::Controllers
     }
 
-    fn is_done(&self, ClusterSurvey { controllers, .. }: &ClusterSurvey) -> bool {
-        controllers.is_finalized() || controllers.is_in_charge() || controllers.is_quorum_complete()
+    fn is_done(&self, ClusterSurvey { controllers, route, .. }: &ClusterSurvey) -> bool {
+        // Of embedded controllers only the leader can be asked.
+        let is_complete =
+            if route.has_embedded_controllers { controllers.is_in_step() } else { controllers.is_quorum_complete() };
+        controllers.is_finalized() || controllers.is_in_charge() || is_complete
     }
 
     fn describe(&self, ClusterSurvey { controllers, .. }: &ClusterSurvey, _: bool) -> String {
@@ -74,6 +77,16 @@ impl MigrationStage for ControllersStage {
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
+        if rollout.route.has_embedded_controllers {
+            if self.is_done(survey) {
+                return Ok(ControlFlow::Continue(()));
+            }
+            let quorum = survey.controllers.newest_status().and_then(|status| status.quorum.as_ref());
+            return Err(Failure::blocked("not every controller has joined the quorum")
+                .whys(quorum.iter().flat_map(|quorum| quorum.describe_silent_members()))
+                .next("start those that are missing"));
+        }
+
         let is_any_unreachable = survey.controllers.require_all_machines().is_err();
         let may_be_migrating = survey.has_migration().unwrap_or(true);
         // The check below will then fail, but a migration that is under way needs its quorum meanwhile.
@@ -86,8 +99,8 @@ impl MigrationStage for ControllersStage {
     }
 
     /// An installation that was interrupted may have left files that no survey shows.
-    fn needs_undoing(&self, _: &ClusterSurvey) -> bool {
-        true
+    fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
+        !survey.route.has_embedded_controllers
     }
 
     /// ZooKeeper is asked again once the controllers have stopped, because until then one could still take over.

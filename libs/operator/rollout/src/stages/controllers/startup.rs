@@ -48,7 +48,7 @@ impl Rollout<'_> {
     /// been handed over. After the finalization, a controller that has lost its log is left out.
     pub(crate) async fn start_controllers(&self) -> Result<(), Failure> {
         let initial = self.survey_controllers().await;
-        if initial.is_quorum_complete() {
+        if initial.is_quorum_complete() || self.route.has_embedded_controllers {
             return Ok(());
         }
 

@@ -12,31 +12,40 @@ use control_protocol::{
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use rollout::port::{ActiveController, RoleReturn};
+use serde::de::DeserializeOwned;
 
-use super::ControllerClient;
-use crate::setup::QUORUM;
+use super::{ActiveController, RoleReturn};
+
+/// A way to the socket of the controller that leads.
+#[async_trait(?Send)]
+pub trait ControlChannel {
+    /// Sends a request, and returns the answer.
+    async fn send<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure>;
+
+    /// The `host:port` at which the other controllers reach this one, if that is known.
+    fn locate_voter(&self, id: NodeId) -> Option<String>;
+}
 
 #[async_trait(?Send)]
-impl ActiveController for ControllerClient {
+impl<C: ControlChannel> ActiveController for C {
     async fn check_takeover(&self) -> Result<TakeoverReport, Failure> {
-        self.send_takeover_request(&ControlRequest::CheckTakeover { without: BTreeSet::new() }).await
+        self.send(&ControlRequest::CheckTakeover { without: BTreeSet::new() }).await
     }
 
     async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
-        self.send_takeover_request(&ControlRequest::TakeOver { order }).await
+        self.send(&ControlRequest::TakeOver { order }).await
     }
 
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        self.ask(&ControlRequest::Roll(question.clone())).await
+        self.send(&ControlRequest::Roll(question.clone())).await
     }
 
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
-        self.ask(&ControlRequest::BeforeRestart { broker: id }).await
+        self.send(&ControlRequest::BeforeRestart { broker: id }).await
     }
 
     async fn allow_restart(&self, question: &RollQuestion, holder: &str, valid_for: Duration) -> Result<(), Failure> {
-        self.ask(&ControlRequest::AllowRestart {
+        self.send(&ControlRequest::AllowRestart {
             question: question.clone(),
             by: holder.to_owned(),
             valid_for: Some(valid_for),
@@ -45,52 +54,52 @@ impl ActiveController for ControllerClient {
     }
 
     async fn reserve_restart(&self, id: NodeId, holder: &str, valid_for: Duration) -> Result<(), Failure> {
-        self.ask(&ControlRequest::ReserveRestart { broker: id, by: holder.to_owned(), valid_for }).await
+        self.send(&ControlRequest::ReserveRestart { broker: id, by: holder.to_owned(), valid_for }).await
     }
 
     async fn renew_permits(&self, holder: &str) -> Result<(), Failure> {
-        self.ask(&ControlRequest::RenewPermits { by: holder.to_owned() }).await
+        self.send(&ControlRequest::RenewPermits { by: holder.to_owned() }).await
     }
 
     async fn return_permits(&self, holder: &str) -> Result<(), Failure> {
-        self.ask(&ControlRequest::ReturnPermits { by: holder.to_owned() }).await
+        self.send(&ControlRequest::ReturnPermits { by: holder.to_owned() }).await
     }
 
     async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
-        self.ask(&ControlRequest::SetDirection { direction }).await
+        self.send(&ControlRequest::SetDirection { direction }).await
     }
 
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
-        self.ask(&ControlRequest::RetireBroker { broker: id }).await
+        self.send(&ControlRequest::RetireBroker { broker: id }).await
     }
 
     async fn remove_voter(&self, id: NodeId) -> Result<(), Failure> {
-        self.ask::<QuorumReport>(&ControlRequest::RemoveVoter { id }).await.map(drop)
+        self.send::<QuorumReport>(&ControlRequest::RemoveVoter { id }).await.map(drop)
     }
 
     async fn add_voter(&self, id: NodeId) -> Result<(), Failure> {
-        self.ask::<QuorumReport>(&ControlRequest::AddVoter { id, address: self.file.advertised_address(QUORUM, id) })
-            .await
-            .map(drop)
+        let address =
+            self.locate_voter(id).ok_or_else(|| Failure::failed(format!("controller {id} has no address")))?;
+        self.send::<QuorumReport>(&ControlRequest::AddVoter { id, address }).await.map(drop)
     }
 
     async fn check_finalization(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
-        self.ask(&ControlRequest::CheckFinalize { accepted: accepted.clone() }).await
+        self.send(&ControlRequest::CheckFinalize { accepted: accepted.clone() }).await
     }
 
     async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
-        self.ask(&ControlRequest::Finalize { accepted: accepted.clone() }).await
+        self.send(&ControlRequest::Finalize { accepted: accepted.clone() }).await
     }
 
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
         let HandOverOptions { dry_run, accepted } = options;
-        self.ask(&ControlRequest::HandOver { release, dry_run, accepted }).await
+        self.send(&ControlRequest::HandOver { release, dry_run, accepted }).await
     }
 
     async fn give_role_back(&self, order: RollbackOrder) -> Result<RoleReturn, Failure> {
         let RollbackOrder { dry_run, election_max, despite_brokers } = order;
         let report: RollbackReport = self
-            .ask(&ControlRequest::Rollback { dry_run, election_seconds: election_max.as_secs(), despite_brokers })
+            .send(&ControlRequest::Rollback { dry_run, election_seconds: election_max.as_secs(), despite_brokers })
             .await?;
         let has_leftovers = !report.leftover_topics.is_empty()
             || !report.marked_for_deletion.is_empty()
