@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use control_protocol::explain_store_error;
-use diagnostics::{Failure, OperatorAction, run_blocking};
+use diagnostics::{Failure, FailureCode, OperatorAction, run_blocking};
 use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use kafka_log::DirectoryLock;
-use metadata_core::error::ErrorKind;
+use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::KraftLog;
@@ -57,9 +57,9 @@ impl DataDir {
     /// It can't be read, or its `meta.properties` is damaged.
     pub fn read(path: &Path) -> Result<Option<Self>, Failure> {
         if path.is_file() {
-            return Err(
-                Failure::failed(format!("{} is a file", path.display())).next("name the controller's directory")
-            );
+            return Err(Failure::failed(format!("{} is a file", path.display()))
+                .classify(FailureCode::DirectoryForeign)
+                .next("name the controller's directory"));
         }
 
         let properties = KraftLog::properties(path).map_err(|error| {
@@ -69,16 +69,17 @@ impl DataDir {
                 }
                 _ => "run this as the user who runs the controller, or fix the problem",
             };
-            explain_store_error(error).next(step)
+            explain_disk_error(error).next(step)
         })?;
         let Some(properties) = properties else { return Ok(None) };
 
         let directory_id = properties.directory_id.ok_or_else(|| {
             Failure::failed(format!("{} has no directory.id", path.join("meta.properties").display()))
+                .classify(FailureCode::DirectoryForeign)
                 .why("it was formatted by an old version of Kafka")
                 .next("use a new data directory")
         })?;
-        let log_id = KraftLog::log_id_in(path).map_err(explain_store_error)?.unwrap_or(directory_id);
+        let log_id = KraftLog::log_id_in(path).map_err(explain_disk_error)?.unwrap_or(directory_id);
         Ok(Some(Self {
             path: path.to_owned(),
             node_id: properties.node_id,
@@ -132,7 +133,7 @@ impl DataDir {
         create_private_dir(path)?;
         KraftLog::format(path, node_id, cluster_id, metadata_version).map_err(|error| {
             describe_holder(path)
-                .unwrap_or_else(|| explain_store_error(error).while_doing(format!("can't format {}", path.display())))
+                .unwrap_or_else(|| explain_disk_error(error).while_doing(format!("can't format {}", path.display())))
         })?;
 
         let formatted = Self::read(path)?.ok_or_else(|| {
@@ -146,11 +147,13 @@ impl DataDir {
         let path = self.path.display();
         if self.cluster_id != cluster_id {
             return Err(Failure::failed(format!("{path} is the data directory of another cluster"))
+                .classify(FailureCode::DirectoryForeign)
                 .why(format!("it belongs to cluster {}, but ZooKeeper has cluster {cluster_id}", self.cluster_id))
                 .next("check that path and ZooKeeper's address; for a new migration use a new data directory"));
         }
         if self.node_id != node_id {
             return Err(Failure::failed(format!("{path} is the data directory of another node"))
+                .classify(FailureCode::DirectoryForeign)
                 .why(format!("it belongs to node {}, but node.id is {node_id}", self.node_id))
                 .next(format!("set node.id={}, or use another data directory", self.node_id)));
         }
@@ -175,7 +178,8 @@ impl DirectoryHold {
         let lock = path.join(LOCK);
         let was_used = lock.try_exists().map_err(|error| {
             Failure::failed(format!("can't access {}", lock.display()))
-                .because(&error)
+                .classify(FailureCode::DirectoryUnusable)
+                .because_of(error)
                 .next("run this as the user who runs the controller, or fix the problem")
         })?;
         if !was_used {
@@ -184,15 +188,29 @@ impl DirectoryHold {
 
         match DirectoryLock::take(path) {
             Ok(lock) => Ok(Self { _lock: Some(lock) }),
-            Err(error) => Err(describe_holder(path).unwrap_or_else(|| explain_store_error(error))),
+            Err(error) => Err(describe_holder(path).unwrap_or_else(|| explain_disk_error(error))),
         }
     }
+}
+
+/// The failure for an error of the files in a data directory. Waiting does not help if they are unavailable, as it would for a store
+/// on another machine.
+pub fn explain_disk_error(error: Error) -> Failure {
+    let is_unavailable = error.kind() == ErrorKind::Unavailable;
+    let failure = explain_store_error(error);
+    if is_unavailable { failure.classify(FailureCode::DirectoryUnusable) } else { failure }
+}
+
+/// The refusal for a data directory that `holder` has, for example "process 4711".
+pub fn in_use_failure(path: &Path, holder: &str) -> Failure {
+    Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
+        .classify(FailureCode::DirectoryInUse)
 }
 
 /// The refusal for a data directory that a process holds; `None` if no process does.
 pub fn describe_holder(path: &Path) -> Option<Failure> {
     let holder = DirectoryLock::held_by(path).ok()??;
-    let held = Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
+    let held = in_use_failure(path, &holder)
         .why("only one process at a time can use it, and that one may just be starting or stopping")
         .next_by(
             OperatorAction::ShowStatusOf(path.to_owned()),
@@ -206,28 +224,31 @@ pub fn describe_holder(path: &Path) -> Option<Failure> {
 /// # Errors
 /// It can't be created, or it belongs to another user and is not private.
 pub fn create_private_dir(path: &Path) -> Result<(), Failure> {
-    DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, &error))?;
-    let mode = fs::metadata(path).map_err(|error| unusable(path, &error))?.permissions().mode();
+    DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, error))?;
+    let mode = fs::metadata(path).map_err(|error| unusable(path, error))?.permissions().mode();
     if mode & GROUP_AND_OTHERS == 0 {
         return Ok(());
     }
     fs::set_permissions(path, Permissions::from_mode(PRIVATE)).map_err(|error| {
         Failure::failed(format!("other users have access to {}, and the log holds credentials", path.display()))
-            .because(&error)
+            .classify(FailureCode::DirectoryUnusable)
+            .because_of(error)
             .next("make this user its owner, or name a new folder below it as the data directory")
     })
 }
 
-fn unusable(path: &Path, error: &io::Error) -> Failure {
+fn unusable(path: &Path, error: io::Error) -> Failure {
     Failure::failed(format!("{} can't be used as a data directory", path.display()))
-        .because(error)
+        .classify(FailureCode::DirectoryUnusable)
+        .because_of(error)
         .next("check the path and its permissions")
 }
 
 fn refuse_foreign_content(path: &Path) -> Result<(), Failure> {
-    match KraftLog::foreign_content(path).map_err(explain_store_error)? {
+    match KraftLog::foreign_content(path).map_err(explain_disk_error)? {
         None => Ok(()),
         Some(name) => Err(Failure::failed(format!("{} is not a data directory", path.display()))
+            .classify(FailureCode::DirectoryForeign)
             .why(format!("it has no meta.properties, and it holds {name}"))
             .next("name an empty directory, or one that does not exist yet")),
     }
@@ -312,6 +333,7 @@ mod tests {
         }
         let unread = DataDir::read(outer.path()).unwrap_err();
         assert_eq!(unread.exit(), diagnostics::ExitStatus::Failed);
+        assert_eq!(unread.recovery(), diagnostics::Recovery::AskOperator);
         assert!(!format!("{unread:#}").contains("restore"), "{unread}");
         assert!(DirectoryHold::take(outer.path()).is_err());
     }
@@ -334,6 +356,7 @@ mod tests {
         let hold = DirectoryHold::take(&path).unwrap();
         for refused in [describe_holder(&path).unwrap(), DirectoryHold::take(&path).unwrap_err()] {
             assert_eq!(refused.exit(), diagnostics::ExitStatus::Blocked);
+            assert!(refused.has_code(FailureCode::DirectoryInUse), "{refused:?}");
             assert!(refused.to_string().contains(&format!("in use by process {}", std::process::id())), "{refused}");
         }
         drop(hold);

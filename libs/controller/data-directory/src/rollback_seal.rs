@@ -14,7 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
 use control_protocol::explain_store_error;
-use diagnostics::{ExitStatus, Failure, NextStep, OperatorAction};
+use diagnostics::{ExitStatus, Failure, FailureCode, NextStep, OperatorAction};
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, TimestampMs};
@@ -145,7 +145,10 @@ impl RollbackSeal {
         } else {
             NextStep::by(OperatorAction::RollBackWith(data_dir.to_owned()), "finish it")
         };
-        Err(Failure::blocked(format!("no controller may start in {path}")).why(seal.describe()).next(next))
+        Err(Failure::blocked(format!("no controller may start in {path}"))
+            .classify(FailureCode::DirectoryRolledBack)
+            .why(seal.describe())
+            .next(next))
     }
 
     fn write(&self, data_dir: &Path) -> io::Result<()> {
@@ -171,7 +174,7 @@ fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Pat
         io::ErrorKind::PermissionDenied => "run this as the user who runs the controller, or give this user access",
         _ => "fix the problem, then run this again",
     };
-    failure.next(step)
+    failure.classify(FailureCode::DirectoryUnusable).next(step)
 }
 
 /// Formats milliseconds since 1970 as a date.

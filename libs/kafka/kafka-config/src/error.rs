@@ -1,6 +1,6 @@
 //! Why a configuration can't be used.
 
-use diagnostics::Failure;
+use diagnostics::{Failure, FailureCode};
 use thiserror::Error;
 
 /// A configuration that can't be used: the key or file, the reason, and what to do. It never contains a secret.
@@ -17,6 +17,9 @@ impl ConfigError {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::failed(error.to_string()).next("correct that setting or file, then run the same command again")
+        Self::failed(error.to_string())
+            .classify(FailureCode::ConfigInvalid)
+            .with_source(error)
+            .next("correct that setting or file, then run the same command again")
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use diagnostics::{CHECK_CREDENTIALS, Failure};
+use diagnostics::{CHECK_CREDENTIALS, Failure, FailureCode};
 use thiserror::Error;
 
 /// A code by which the server itself refused a request: nothing of it was applied, nor will be.
@@ -192,25 +192,33 @@ pub enum ConnectError {
 
 impl From<ConnectError> for Failure {
     fn from(error: ConnectError) -> Self {
-        let failure = Self::failed("can't open a ZooKeeper session").because(&error);
-        match error {
+        let check_file = "check the credentials, the TLS settings and the servers in the configuration file";
+        let (code, step) = match error {
             ConnectError::Unreachable { .. } => {
-                failure.next("check that the servers run and that their address is right")
+                (FailureCode::ZookeeperUnreachable, "check that the servers run and that their address is right")
             }
-            ConnectError::NoChroot { .. } => {
-                failure.next("take the chroot from the brokers' zookeeper.connect, after the last server")
-            }
-            _ => failure.next("check the credentials, the TLS settings and the servers in the configuration file"),
-        }
+            ConnectError::NoChroot { .. } => (
+                FailureCode::ConfigInvalid,
+                "take the chroot from the brokers' zookeeper.connect, after the last server",
+            ),
+            ConnectError::AuthFailed { .. } => (FailureCode::CredentialsRefused, check_file),
+            ConnectError::Config(_) => (FailureCode::ConfigInvalid, check_file),
+        };
+        Self::failed("can't open a ZooKeeper session").classify(code).because_of(error).next(step)
     }
 }
 
 impl From<ZkError> for Failure {
     fn from(error: ZkError) -> Self {
-        let failure = Self::failed("a ZooKeeper request failed").because(&error);
-        match error.code() {
-            Some(ZkCode::NoAuth | ZkCode::InvalidAcl) => failure.next(CHECK_CREDENTIALS),
-            _ => failure.next("check the log of the ZooKeeper server, then try again"),
-        }
+        let check_log = "check the log of the ZooKeeper server, then try again";
+        let (code, step) = match error {
+            ZkError::Definite { code: ZkCode::NoAuth | ZkCode::InvalidAcl, .. } => {
+                (FailureCode::CredentialsRefused, CHECK_CREDENTIALS)
+            }
+            ZkError::Definite { .. } => (FailureCode::Failed, check_log),
+            ZkError::Unknown { cause: UnknownCause::AuthFailed, .. } => (FailureCode::CredentialsRefused, check_log),
+            ZkError::Unknown { .. } => (FailureCode::ZookeeperUnreachable, check_log),
+        };
+        Self::failed("a ZooKeeper request failed").classify(code).because_of(error).next(step)
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use diagnostics::{Failure, NextStep, OperatorAction};
+use diagnostics::{Failure, FailureCode, NextStep, OperatorAction};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
@@ -49,7 +49,7 @@ pub async fn connect(data_dir: &Path) -> Result<Option<UnixStream>, Failure> {
         Ok(stream) => Ok(Some(stream)),
         Err(error) if means_no_listener(&error) => Ok(None),
         Err(error) => Err(Failure::failed(format!("can't open the control socket {}", socket.display()))
-            .because(&error)
+            .because_of(error)
             .next("run this as the user who runs the controller")),
     }
 }
@@ -74,9 +74,10 @@ impl NoAnswer {
     fn into_failure(self, next: NextStep) -> Failure {
         match self {
             Self::Failed(failure) => failure,
-            Self::Lost(reason) => {
-                Failure::failed("the connection to the controller was lost before it answered").why(reason).next(next)
-            }
+            Self::Lost(reason) => Failure::failed("the connection to the controller was lost before it answered")
+                .classify(FailureCode::OutcomeUnknown)
+                .why(reason)
+                .next(next),
         }
     }
 }

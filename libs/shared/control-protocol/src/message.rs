@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use diagnostics::{AcceptedFindings, Failure, FailureFields, NextStep};
+use diagnostics::{AcceptedFindings, Failure, FailureFields, NextStep, Recovery};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -268,6 +268,10 @@ pub enum ControlResponse {
         remedies: Vec<NextStep>,
         /// Values for programs.
         fields: FailureFields,
+        /// The main code. A controller of 0.1.0 sends none.
+        code: Option<String>,
+        /// What a program should do. A controller of 0.1.0 sends none.
+        recovery: Option<Recovery>,
     },
 }
 
@@ -280,6 +284,8 @@ impl ControlResponse {
             reasons: failure.reasons().to_vec(),
             remedies: failure.remedies().to_vec(),
             fields: failure.details().clone(),
+            code: Some(failure.code()),
+            recovery: Some(failure.recovery()),
         }
     }
 
@@ -288,10 +294,16 @@ impl ControlResponse {
         match self {
             Self::Working { .. } => None,
             Self::Done { result } => Some(Ok(result)),
-            Self::Failed { exit_code, what, reasons, remedies, fields } => {
+            Self::Failed { exit_code, what, reasons, remedies, fields, code, recovery } => {
                 let mut failure = Failure::with_exit_code(exit_code, what).whys(reasons).fields(fields);
                 for remedy in remedies {
                     failure = failure.next(remedy);
+                }
+                if let Some(code) = code {
+                    failure = failure.with_main_code(code);
+                }
+                if let Some(recovery) = recovery {
+                    failure = failure.with_recovery(recovery);
                 }
                 Some(Err(failure))
             }
@@ -353,4 +365,35 @@ pub(crate) fn describe_unreadable(what: &str, reason: String) -> Failure {
         .why(reason)
         .next("compare `zk2kraft --version` on both sides: the newer build can update the controllers")
         .with_code(MessageCode::AnswerUnreadable)
+}
+
+#[cfg(test)]
+mod tests {
+    use diagnostics::FailureCode;
+
+    use super::*;
+
+    fn read_failure(line: &[u8]) -> Failure {
+        from_line::<ControlResponse>(line).unwrap().into_result().unwrap().unwrap_err()
+    }
+
+    #[test]
+    fn a_failure_arrives_with_its_code_and_its_recovery() {
+        for failure in [
+            Failure::failed("no").classify(FailureCode::NotLeader).field("leader", 1),
+            Failure::failed("no").with_main_code("OF_A_LATER_RELEASE").with_recovery(Recovery::GiveUp),
+            Failure::blocked("no").with_code("BROKER_ABSENT:1").temporary(),
+            Failure::damaged("no"),
+        ] {
+            assert_eq!(read_failure(&write_failure_line(&failure).unwrap()), failure);
+        }
+    }
+
+    #[test]
+    fn a_failure_of_the_first_release_gets_them_from_what_it_has() {
+        let failure = read_failure(
+            br#"{"v":1,"answer":"failed","exit-code":3,"what":"no","reasons":[],"remedies":[],"fields":{"codes":["BROKER_ABSENT:1"]}}"#,
+        );
+        assert_eq!((failure.code().as_str(), failure.recovery()), ("BROKER_ABSENT", Recovery::AskOperator));
+    }
 }

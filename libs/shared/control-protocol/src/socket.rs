@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use diagnostics::Failure;
+use diagnostics::{Failure, FailureCode};
 use kafka_config::private_file::write_private;
 use tempfile::TempDir;
 use tokio::net::UnixListener;
@@ -62,7 +62,8 @@ fn is_short_enough(path: &Path) -> bool {
 pub fn bind_socket(data_dir: &Path) -> Result<(UnixListener, BoundSocket), Failure> {
     bind_in(data_dir, &std::env::temp_dir()).map_err(|error| {
         Failure::failed(format!("can't create the control socket of {}", data_dir.display()))
-            .because(&error)
+            .classify(FailureCode::DirectoryUnusable)
+            .because_of(error)
             .next("check the permissions and the free space of the data directory and of the temporary folder")
     })
 }

@@ -11,5 +11,5 @@ pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     let working = tokio::task::spawn_blocking(work);
-    working.await.map_err(|error| Failure::failed(unfinished).because(&error))?
+    working.await.map_err(|error| Failure::failed(unfinished).because_of(error))?
 }

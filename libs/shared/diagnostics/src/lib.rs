@@ -8,12 +8,14 @@ mod blocking;
 mod code;
 mod exit;
 mod missing_fact;
+mod recovery;
 mod remedy;
 mod wording;
 
 use std::collections::BTreeSet;
 use std::error::Error as StdError;
 use std::path::Path;
+use std::sync::Arc;
 use std::{fmt, io};
 
 pub use self::acceptance::{Acceptance, AcceptedFindings, InvalidAcceptance};
@@ -21,6 +23,7 @@ pub use self::blocking::run_blocking;
 pub use self::code::{Code, Severity};
 pub use self::exit::ExitStatus;
 pub use self::missing_fact::MissingFact;
+pub use self::recovery::{FailureCode, Recovery};
 pub use self::remedy::{AdvisedAct, NextStep, OperatorAction, list_repair_steps};
 pub use self::wording::{counted, format_duration, ids, labelled_lines};
 
@@ -36,19 +39,37 @@ pub const CHECK_CREDENTIALS: &str = "use the brokers' credentials for ZooKeeper:
 
 /// The failure of a command.
 ///
-/// `Display` is one line: what, and why. With `{:#}` the texts of the remedies follow.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// `Display` is one line: what, and why. With `{:#}` the texts of the remedies follow. A program reads [`Self::code`] and
+/// [`Self::recovery`] instead. Equality and `Debug` ignore the source, whose text is among the reasons.
+#[derive(Clone)]
 pub struct Failure {
     exit: ExitStatus,
     what: String,
     reasons: Vec<String>,
     remedies: Vec<NextStep>,
     fields: FailureFields,
+    /// Boxed, to keep every `Result` with a failure small.
+    origin: Box<FailureOrigin>,
+}
+
+/// What the place of a failure has said about it, for programs.
+#[derive(Clone, Default)]
+struct FailureOrigin {
+    code: Option<String>,
+    recovery: Option<Recovery>,
+    source: Option<Arc<dyn StdError + Send + Sync>>,
 }
 
 impl Failure {
     fn new(exit: ExitStatus, what: impl Into<String>) -> Self {
-        Self { exit, what: what.into(), reasons: Vec::new(), remedies: Vec::new(), fields: FailureFields::new() }
+        Self {
+            exit,
+            what: what.into(),
+            reasons: Vec::new(),
+            remedies: Vec::new(),
+            fields: FailureFields::new(),
+            origin: Box::default(),
+        }
     }
 
     /// It failed ([`ExitStatus::Failed`]). `what` names the problem, for example "can't write /var/lib/x".
@@ -89,7 +110,7 @@ impl Failure {
                 }
                 _ => "choose another place, or fix the problem",
             };
-            Self::failed(what).because(&error).next(step)
+            Self::failed(what).because_of(error).next(step)
         }
     }
 
@@ -132,11 +153,51 @@ impl Failure {
         self
     }
 
-    /// Adds an error and its chain of causes as reasons, in words.
+    /// Adds an error and its chain of causes as reasons, in words. If you own the error, use [`Self::because_of`].
     #[must_use]
     pub fn because(mut self, error: &(dyn StdError + 'static)) -> Self {
         self.reasons.extend(describe_error_chain(error));
         self
+    }
+
+    /// [`Self::because`], and keeps the error as the source.
+    #[must_use]
+    pub fn because_of(self, error: impl StdError + Send + Sync + 'static) -> Self {
+        self.because(&error).with_source(error)
+    }
+
+    /// Keeps an error as the source, for a failure whose text already describes it. Programs print sources, so neither its
+    /// `Display` nor its `Debug` may contain a secret.
+    #[must_use]
+    pub fn with_source(mut self, error: impl StdError + Send + Sync + 'static) -> Self {
+        self.origin.source = Some(Arc::new(error));
+        self
+    }
+
+    /// Sets the main code, and the recovery that belongs to it.
+    #[must_use]
+    pub fn classify(self, code: FailureCode) -> Self {
+        self.with_main_code(code).with_recovery(code.recovery())
+    }
+
+    /// Sets [`Self::code`], without adding to the codes of the reasons.
+    #[must_use]
+    pub fn with_main_code(mut self, code: impl fmt::Display) -> Self {
+        self.origin.code = Some(code.to_string());
+        self
+    }
+
+    /// Sets [`Self::recovery`].
+    #[must_use]
+    pub fn with_recovery(mut self, recovery: Recovery) -> Self {
+        self.origin.recovery = Some(recovery);
+        self
+    }
+
+    /// Marks it as a failure that passes by itself ([`Recovery::Wait`]).
+    #[must_use]
+    pub fn temporary(self) -> Self {
+        self.with_recovery(Recovery::Wait)
     }
 
     /// Adds a next step.
@@ -192,9 +253,25 @@ impl Failure {
         serde_json::from_value(codes).unwrap_or_default()
     }
 
-    /// Whether it has exactly this code.
+    /// Whether exactly this code is its main code, or was added.
     pub fn has_code(&self, code: impl fmt::Display) -> bool {
-        self.list_codes().contains(&code.to_string())
+        let code = code.to_string();
+        self.code() == code || self.list_codes().contains(&code)
+    }
+
+    /// The main code, without a `:THING`, and never empty. Unless one was set, it is that of the most harmful finding, or else the first
+    /// code that was added, in alphabetical order, or else that of the exit status.
+    pub fn code(&self) -> String {
+        let added = self.list_codes();
+        let names = Vec::from_iter(added.iter().filter_map(|code| code.split(':').next()));
+        let finding = Code::ALL.iter().map(|code| code.name()).find(|name| names.contains(name));
+        let mut candidates = self.origin.code.as_deref().into_iter().chain(finding).chain(names.iter().copied());
+        candidates.find(|name| !name.is_empty()).unwrap_or(FailureCode::from(self.exit).name()).to_owned()
+    }
+
+    /// Whether to wait, to ask an operator, or to give up. Unless it was set, it follows from the exit status, and is never to wait.
+    pub fn recovery(&self) -> Recovery {
+        self.origin.recovery.unwrap_or(FailureCode::from(self.exit).recovery())
     }
 
     /// Puts `what` before the rest, as the context of the failure: the old `what` becomes the first reason.
@@ -246,7 +323,36 @@ impl fmt::Display for Failure {
     }
 }
 
-impl StdError for Failure {}
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Failure")
+            .field("exit", &self.exit)
+            .field("code", &self.code())
+            .field("recovery", &self.recovery())
+            .field("what", &self.what)
+            .field("reasons", &self.reasons)
+            .field("remedies", &self.remedies)
+            .field("fields", &self.fields)
+            .finish_non_exhaustive()
+    }
+}
+
+impl PartialEq for Failure {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { exit, what, reasons, remedies, fields, origin: _ } = self;
+        let has_same_words = *what == other.what && *reasons == other.reasons && *remedies == other.remedies;
+        let is_same_kind = *exit == other.exit && self.code() == other.code() && self.recovery() == other.recovery();
+        has_same_words && is_same_kind && *fields == other.fields
+    }
+}
+
+impl Eq for Failure {}
+
+impl StdError for Failure {
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        self.origin.source.as_deref().map(|source| source as _)
+    }
+}
 
 /// An error and its causes in words, nearest first. A cause that the error before it already quotes is left out.
 pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {

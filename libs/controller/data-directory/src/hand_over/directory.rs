@@ -7,7 +7,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use control_protocol::explain_store_error;
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Failure, FailureCode, OperatorAction};
 use kafka_config::private_file::write_private;
 use kafka_log::FoundQuorumState;
 use kafka_log::layout::{CACHE_DIR, RAFT_DIR};
@@ -43,7 +43,8 @@ fn io_failure(verb: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
     let what = format!("can't {verb} {}", path.display());
     move |error| {
         Failure::failed(what.clone())
-            .because(&error)
+            .classify(FailureCode::DirectoryUnusable)
+            .because_of(error)
             .next("check the permissions and the free space of the data directory, then run the same command again")
     }
 }
@@ -85,6 +86,7 @@ impl HandOverRecord {
         }
         let path = data_dir.display();
         Err(Failure::blocked(format!("no zk2kraft controller may start in {path}"))
+            .classify(FailureCode::DirectoryHandedOver)
             .why("it was handed over to Apache Kafka's controllers")
             .next("start Kafka's controller on it")
             .next_by(OperatorAction::TakeBack(data_dir.to_owned()), "or take it back, as long as none has run there"))

@@ -4,3 +4,4 @@
 
 mod acceptance;
 mod exit_codes;
+mod recovery;
