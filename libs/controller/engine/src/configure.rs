@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
+use std::sync::Arc;
 
 use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use broker_service::settings::ServingSettings;
@@ -23,6 +24,7 @@ use store_kraft::{PeerOptions, PeerSecurity};
 use zk_session::config::ZkSettings;
 
 use crate::options::{BrokerServiceOptions, ControllerOptions};
+use crate::without_zookeeper::NoZooKeeper;
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.
 const DELETED_TOPICS_SHARE: f64 = 0.2;
@@ -38,8 +40,16 @@ impl ControllerOptions {
             std::fs::read_to_string(file)
                 .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
         };
-        let settings = ZkSettings::from_properties(&quorum.properties, &read)?;
-        let brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
+        let mut settings = ZkSettings::of_controller(&quorum.properties, &read)?;
+        let mut brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
+        let connector = if settings.names_zookeeper() { settings.client.connector()? } else { Arc::new(NoZooKeeper) };
+        // Relays are for brokers in ZooKeeper mode.
+        if !settings.names_zookeeper()
+            && let Some(brokers) = &mut brokers
+            && brokers.relay_endpoints.take().is_some()
+        {
+            settings.notes.push("the keys zk2kraft.relay.* have no effect: zookeeper.connect is not set".to_owned());
+        }
         Ok(Self {
             metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
             inter_broker_protocol: quorum.broker_protocol_version,
@@ -48,7 +58,7 @@ impl ControllerOptions {
             successor: brokers.as_ref().map(|_| SuccessorConfig::of(config)).transpose()?,
             brokers,
             serving: ServingSettings::of(&quorum.properties)?,
-            ..Self::new(settings.client.connector()?, settings)
+            ..Self::new(connector, settings)
         })
     }
 }

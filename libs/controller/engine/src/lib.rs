@@ -52,6 +52,7 @@ mod takeover_order;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub mod testkit;
+mod without_zookeeper;
 mod zookeeper_store;
 
 pub use control_protocol::{
@@ -61,7 +62,9 @@ pub use control_protocol::{
     RollbackOrder, RollbackReport, RollbackStep, ServedReport, StatusReport, SyncedReport, TakeoverReport,
     TakeoverRequest, UnreadyReport, VerifyReport,
 };
-pub use diagnostics::{Acceptance, AcceptedFindings, Code, ExitStatus, Failure, NextStep, OperatorAction};
+pub use diagnostics::{
+    Acceptance, AcceptedFindings, Code, ExitStatus, Failure, FailureCode, NextStep, OperatorAction, Recovery,
+};
 pub use kafka_config::controller_config::ControllerConfig;
 pub use kafka_config::kraft_mode::KafkaRelease;
 pub use kafka_config::{BrokerRelease, ConfigError, Properties};

@@ -10,7 +10,7 @@ use data_directory::data_dir::DataDir;
 use data_directory::hand_over::SuccessorConfig;
 use kafka_wire::client::ChannelSecurity;
 use kafka_wire::server::ListenerSecurity;
-use metadata_core::controllers::ControllerAnnouncement;
+use metadata_core::controllers::{ControllerAnnouncement, ZooKeeperFingerprint};
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use store_kraft::{KraftLogOptions, PeerOptions};
 use zk_session::ZkConnector;
@@ -88,10 +88,14 @@ impl ControllerOptions {
         ControllerAnnouncement {
             migration_enabled: is_migration_enabled(&self.settings),
             metadata_versions: MetadataVersionRange::production(),
-            zookeeper_fingerprint: Some(self.settings.fingerprint()),
+            zookeeper_fingerprint: self.zookeeper_fingerprint(),
             zookeeper_reachable: None,
             settings: self.brokers.as_ref().map(|brokers| brokers.facts.file.cluster.summary()).unwrap_or_default(),
         }
+    }
+
+    pub(crate) fn zookeeper_fingerprint(&self) -> Option<ZooKeeperFingerprint> {
+        self.settings.names_zookeeper().then(|| self.settings.fingerprint())
     }
 
     /// How the log in `data_dir` is opened.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use control_protocol::{MemberReport, QuorumReport, explain_store_error};
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Failure, FailureCode, OperatorAction, Recovery};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use store_kraft::{QuorumLog, QuorumMember, QuorumSeal, QuorumStatus};
@@ -81,7 +81,7 @@ pub(crate) fn explain_missing_leader(status: &QuorumStatus) -> Option<String> {
 /// Another controller leads, which is named, or there has been no leader for too long, with the reason.
 pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure> {
     let waiting = async {
-        let mut leadership = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
+        let mut leadership = log.wait_for_leadership(None).await.map_err(explain_stopped_log)?;
         loop {
             if leadership.active {
                 return Ok(());
@@ -90,12 +90,13 @@ pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure
             if let Some(leader) = leadership.leader.filter(|leader| *leader != log.node_id()) {
                 return Err(not_leader_failure(leader, &log.quorum()));
             }
-            leadership = log.wait_for_leadership(Some(leadership)).await.map_err(explain_store_error)?;
+            leadership = log.wait_for_leadership(Some(leadership)).await.map_err(explain_stopped_log)?;
         }
     };
     match timeout(LEADER_WITHIN, waiting).await {
         Ok(result) => result,
         Err(_) => Err(Failure::blocked("no controller leads")
+            .classify(FailureCode::NoQuorum)
             .whys(explain_missing_leader(&log.quorum()))
             .why(format!("there was none for {} s", LEADER_WITHIN.as_secs()))
             .next("start the controllers that are missing, or fix the network between them, then try again")),
@@ -108,16 +109,24 @@ pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure
 /// # Errors
 /// As [`wait_until_active`].
 pub(crate) async fn wait_until_leading(log: &dyn QuorumLog) -> Result<bool, Failure> {
-    let leadership = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
+    let leadership = log.wait_for_leadership(None).await.map_err(explain_stopped_log)?;
     if log.is_sealed() && leadership.leader == Some(log.node_id()) {
         return Ok(leadership.active);
     }
     wait_until_active(log).await.map(|()| true)
 }
 
+/// The failure for the error of a log that has stopped, which is the only reason why it can't say who leads.
+pub(crate) fn explain_stopped_log(error: Error) -> Failure {
+    let is_damaged = error.kind() == ErrorKind::Corrupt;
+    let failure = explain_store_error(error);
+    if is_damaged { failure } else { failure.classify(FailureCode::ControllerStopped) }
+}
+
 fn not_leader_failure(leader: NodeId, quorum: &QuorumStatus) -> Failure {
     let address = quorum.members.iter().find(|member| member.id == leader).map(|member| member.address.clone());
     Failure::failed("this controller does not lead")
+        .classify(FailureCode::NotLeader)
         .why(format!("controller {leader} does, at {}", address.unwrap_or_else(|| "an unknown address".to_owned())))
         .next(format!("run this there, with the data directory of controller {leader}"))
         .field("leader", leader.0)
@@ -137,7 +146,10 @@ pub(crate) fn explain_membership_failure(error: Error) -> Failure {
     let failure = failure.while_doing("the members of the quorum were not changed");
     match kind {
         ErrorKind::ControllerFenced => failure.next("run this on the controller that leads"),
-        ErrorKind::Conflict => failure.next_by(OperatorAction::ShowStatus, "look at the members"),
+        // It may be a voter already, or not be a member, and then waiting does not help.
+        ErrorKind::Conflict => {
+            failure.with_recovery(Recovery::AskOperator).next_by(OperatorAction::ShowStatus, "look at the members")
+        }
         ErrorKind::Unavailable => failure.next(
             "start that controller first, with a new directory, its address in zk2kraft.quorum.listener, and \
              the present voters in zk2kraft.quorum.voters; then run this again",

@@ -5,4 +5,5 @@ mod server;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::server::FINISH_MAX;
 pub use self::server::{ControlHandler, ControlServer, ProgressReporter};

@@ -10,7 +10,7 @@ use control_protocol::{
     BoundSocket, ControlRequest, ControlResponse, REQUEST_BYTES_MAX, RequestProgress, SignedRequest, bind_socket,
     from_line, to_line,
 };
-use diagnostics::Failure;
+use diagnostics::{Failure, FailureCode};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -28,7 +28,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a waiting client gets a `Working` response.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// How long open requests may delay the end of the server.
-const FINISH_MAX: Duration = Duration::from_secs(10);
+pub(crate) const FINISH_MAX: Duration = Duration::from_secs(10);
 /// How many connections are served at a time; a further client is told to try again later.
 const CONNECTIONS_MAX: usize = 32;
 /// How long to pause after a connection could not be accepted.
@@ -147,7 +147,9 @@ async fn accept(
 }
 
 fn refuse_as_busy(stream: &UnixStream) {
-    let busy = Failure::failed("the controller is serving too many other clients").next("try again later");
+    let busy = Failure::failed("the controller is serving too many other clients")
+        .classify(FailureCode::ControllerBusy)
+        .next("try again later");
     // Written at once or not at all, so that other clients don't have to wait.
     if let Ok(line) = to_line(&ControlResponse::failed(&busy)) {
         drop(stream.try_write(&line));

@@ -4,6 +4,7 @@
 mod audition;
 mod end;
 mod hand_over;
+mod host;
 mod metrics;
 mod mirrors;
 mod monitoring_server;
@@ -13,8 +14,12 @@ mod requests;
 mod restarts;
 mod rollback;
 mod run;
+mod running;
 mod status;
 mod takeover;
+mod tenancy;
+#[cfg(test)]
+mod tests;
 mod wiring;
 
 use std::collections::BTreeSet;
@@ -28,7 +33,7 @@ use control_protocol::explain_store_error;
 use data_directory::data_dir::{DataDir, describe_holder};
 use data_directory::hand_over::{HandOverRecord, SuccessorConfig};
 use data_directory::rollback_seal::RollbackSeal;
-use diagnostics::{Failure, OperatorAction, run_blocking};
+use diagnostics::{Failure, FailureCode, OperatorAction, run_blocking};
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::ZkWatermark;
@@ -38,20 +43,22 @@ use restart_control::roll::{LeadershipKeeper, LedgerKeeper, RestartTracker};
 use restart_control::verdict::ClientObserver;
 use store_kraft::{KraftLog, QuorumLog, SupervisedTask};
 use store_zk::ZkStore;
-use tokio::sync::{Mutex, watch};
-use tokio::task::JoinHandle;
+use tokio::sync::watch;
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
 pub use self::end::ControllerEnd;
+use self::end::{LifeStage, MigrationTask};
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
 pub use self::rollback::roll_back_on_disk;
-pub use self::run::{RunOptions, RunningController};
+pub use self::run::RunOptions;
+pub use self::running::RunningController;
 use crate::changes::ChangeRules;
 use crate::compare::estimate_znode_count;
 use crate::end_conditions::EndConditions;
 use crate::monitoring::ScraperTracker;
 use crate::options::ControllerOptions;
+use crate::quorum::explain_stopped_log;
 use crate::report::chronicle::StateChronicle;
 use crate::report::client_requests::ClientRequestCounter;
 use crate::report::measured_store::MeasuredStore;
@@ -61,6 +68,7 @@ use crate::rollback::next_migration::find_ended_logs;
 use crate::settings::SettingsCheck;
 use crate::startup::launch::{check_launch, check_options};
 use crate::takeover::TakeoverOutcome;
+use crate::without_zookeeper::check_not_migrating;
 
 /// Explains why a data directory could not be opened. `of_several` says whether the quorum has several controllers.
 fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure {
@@ -70,11 +78,15 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
 
     if error.kind() == ErrorKind::Unavailable {
         let source = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<std::io::Error>());
-        let step = match source.map(std::io::Error::kind) {
-            Some(std::io::ErrorKind::AddrInUse) => "free that port, or choose another one in zk2kraft.quorum.listener",
-            _ => "fix the problem, then start it again",
-        };
-        return explain_store_error(error).while_doing("the controller can't start").next(step);
+        let is_port_in_use = source.is_some_and(|source| source.kind() == std::io::ErrorKind::AddrInUse);
+        let failure = explain_store_error(error).while_doing("the controller can't start");
+        if is_port_in_use {
+            return failure
+                .classify(FailureCode::PortInUse)
+                .next("free that port, or choose another one in zk2kraft.quorum.listener");
+        }
+        // It is the disk or the quorum's address, and neither gets better by itself.
+        return failure.classify(FailureCode::Failed).next("fix the problem, then start it again");
     }
 
     let kind = error.kind();
@@ -99,11 +111,29 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
     )
 }
 
+/// The code for an address in the controller's file at which it can't listen.
+fn choose_bind_code(error: &std::io::Error) -> FailureCode {
+    if error.kind() == std::io::ErrorKind::AddrInUse { FailureCode::PortInUse } else { FailureCode::Failed }
+}
+
 /// Refuses a data directory that was rolled back or handed over. `of_several` says whether the quorum has several
 /// controllers.
 fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
     RollbackSeal::check(path, of_several)?;
     HandOverRecord::check(path)
+}
+
+/// Closes the log if the controller on it has not started.
+async fn close_log_on_failure(
+    log: &dyn QuorumLog,
+    started: Result<Controller, Failure>,
+) -> Result<Controller, Failure> {
+    if started.is_err()
+        && let Err(error) = log.shutdown().await
+    {
+        tracing::error!(%error, "the log did not close cleanly");
+    }
+    started
 }
 
 /// The components that observe the rolling restart of the brokers.
@@ -123,7 +153,8 @@ pub struct Controller {
     chronicle: StateChronicle,
     tool_requests: ToolRequests,
     client_requests: Arc<ClientRequestCounter>,
-    running: Mutex<Option<JoinHandle<metadata_core::error::Result<()>>>>,
+    migration: MigrationTask,
+    stage: watch::Sender<LifeStage>,
     /// Decides what may be written now.
     gate: Gate,
     /// Lets one writer in at a time. Closed while this controller itself rolls back or hands over, and afterwards.
@@ -172,12 +203,30 @@ impl Controller {
     ///   protected ones, an id that belongs to a broker, or live brokers that would not be served.
     #[doc(hidden)]
     pub async fn start(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
+        Self::start_unless(std::future::pending(), options, data_dir).await
+    }
+
+    /// [`Self::start`], which fails once `interruption` resolves. The log is always opened to the end, because only an open log can be
+    /// closed in a way that frees the directory at a known time.
+    async fn start_unless(
+        interruption: impl Future<Output = Failure>,
+        options: ControllerOptions,
+        data_dir: DataDir,
+    ) -> Result<Self, Failure> {
         check_not_ended(&data_dir.path, options.peers.is_some())?;
         // Check the options first, because opening the log also opens the port for the other controllers.
         if data_dir.is_new {
             check_options(&options, data_dir.node_id)?;
         }
-        Self::launch(Self::open_log(&options, &data_dir).await?, options, data_dir).await
+        let log = Self::open_log(&options, &data_dir).await?;
+        let launching = async {
+            tokio::select! {
+                biased;
+                failure = interruption => Err(failure),
+                launched = Self::launch(Arc::clone(&log), options, data_dir) => launched,
+            }
+        };
+        close_log_on_failure(log.as_ref(), launching.await).await
     }
 
     /// [`Self::start`] for the simulator. `log` must be open already, and announce [`ControllerOptions::announcement`]
@@ -192,14 +241,11 @@ impl Controller {
         data_dir: DataDir,
     ) -> Result<Self, Failure> {
         check_not_ended(&data_dir.path, log.quorum().members.len() > 1)?;
-        Self::launch(log, options, data_dir).await
+        close_log_on_failure(log.as_ref(), Self::launch(Arc::clone(&log), options, data_dir).await).await
     }
 
     async fn launch(log: Arc<dyn QuorumLog>, options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        if let Err(failure) = Self::prepare_launch(&options, &data_dir, &log.image()).await {
-            wiring::close_log(log.as_ref()).await;
-            return Err(failure);
-        }
+        Self::prepare_launch(&options, &data_dir, &log.image()).await?;
         wiring::start_controller(log, options, data_dir).await
     }
 
@@ -208,6 +254,9 @@ impl Controller {
         data_dir: &DataDir,
         image: &MetadataImage,
     ) -> Result<(), Failure> {
+        if !options.settings.names_zookeeper() {
+            check_not_migrating(image.zk_migration_state())?;
+        }
         check_launch(options, data_dir.node_id, image).await?;
         // The brokers' new files are derived from `kafka.properties`, and Kafka's controller will start with it.
         if let Some(successor) = &options.successor {
@@ -219,7 +268,8 @@ impl Controller {
     /// [`Self::start`] for a rollback. It skips the checks of a launch, and accepts a directory that a rollback has
     /// sealed.
     async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        wiring::start_controller(Self::open_log(&options, &data_dir).await?, options, data_dir).await
+        let log = Self::open_log(&options, &data_dir).await?;
+        close_log_on_failure(log.as_ref(), wiring::start_controller(Arc::clone(&log), options, data_dir).await).await
     }
 
     async fn open_log(options: &ControllerOptions, data_dir: &DataDir) -> Result<Arc<dyn QuorumLog>, Failure> {
@@ -253,24 +303,6 @@ impl Controller {
         self.handle.watch()
     }
 
-    /// Returns when the migration has ended by itself, because the log has stopped.
-    #[doc(hidden)]
-    pub async fn wait_until_ended(&self) -> Failure {
-        let mut status = self.watch();
-        while status.changed().await.is_ok() {}
-        let running = self.running.lock().await.take();
-        match running {
-            None => std::future::pending().await,
-            Some(running) => match running.await {
-                Ok(Err(error)) => explain_store_error(error).while_doing("the controller has stopped"),
-                Ok(Ok(())) => std::future::pending().await,
-                Err(error) => Failure::damaged("the controller has stopped")
-                    .because(&error)
-                    .next("report this, with the lines above it"),
-            },
-        }
-    }
-
     /// Stops the controller. It finishes or abandons the work in flight, makes another voter the leader, syncs and
     /// closes the log, and releases the directory.
     ///
@@ -278,12 +310,20 @@ impl Controller {
     /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
     #[doc(hidden)]
     pub async fn stop(&self) -> Result<(), Failure> {
+        let closed = self.close().await;
+        self.stage.send_replace(LifeStage::Stopped);
+        closed
+    }
+
+    /// [`Self::stop`] for a caller that has more to release before the controller counts as stopped.
+    async fn close(&self) -> Result<(), Failure> {
+        self.stage.send_modify(|stage| *stage = LifeStage::Stopping.max(*stage));
         self.suspend().await;
         self.log.transfer_leadership().await;
         self.log
             .shutdown()
             .await
-            .map_err(|error| explain_store_error(error).while_doing("the log did not close cleanly"))
+            .map_err(|error| explain_stopped_log(error).while_doing("the log did not close cleanly"))
     }
 
     /// The service that answers brokers, if there is one.
@@ -298,12 +338,8 @@ impl Controller {
         self.handle.stop();
         self.mirrors.stop().await;
         self.client_requests.save().await;
-        if let Some(running) = self.running.lock().await.take() {
-            match running.await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::debug!(%error, "the migration ended"),
-                Err(error) => tracing::error!(%error, "the migration ended"),
-            }
+        if let Some(failure) = self.migration.wait().await {
+            tracing::debug!(%failure, "the migration ended");
         }
     }
 

@@ -1,6 +1,6 @@
-//! [`Controller::run`]: a controller from its file, with its control socket and its metrics, and its orderly end.
+//! [`Controller::run`]: a controller from its file, with its control socket and its metrics.
 
-use std::ops::Deref;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,27 +9,29 @@ use std::time::Duration;
 use broker_service::hooks::WriteHooks;
 use checks::{CheckOccasion, ClusterFacts, FactSource, MigrationProcedure, check, check_part, refuse};
 use control_protocol::{ControlRequest, StatusReport, ask};
-use data_directory::data_dir::DataDir;
-use data_directory::hand_over::HandOverRecord;
+use data_directory::data_dir::{DataDir, in_use_failure};
 use data_directory::on_disk::LogOnDisk;
-use diagnostics::{Failure, counted, run_blocking};
+use diagnostics::{Failure, FailureCode, counted, run_blocking};
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kafka_config::ConfigError;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use tokio::time::timeout;
+use zk_session::ZkConnector;
 
+use super::host::host;
 use super::monitoring_server::MonitoringServer;
-use super::{Controller, check_not_ended};
+use super::{Controller, RunningController, check_not_ended, choose_bind_code};
 use crate::configure::describe_controller;
 use crate::control::ControlServer;
 use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
-use crate::rollback::ShutdownReason;
 use crate::rollback::next_migration::set_aside;
 use crate::stage_gates::StageGates;
 use crate::startup::inspection::inspect_cluster_if_reachable;
+use crate::without_zookeeper::check_new_cluster_id;
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.
@@ -43,6 +45,9 @@ const STATES_AFTER_COPY: [ZkMigrationState; 2] = [ZkMigrationState::Migration, Z
 pub struct RunOptions {
     /// The file's content.
     pub config: ControllerConfig,
+    /// The cluster's id. It is needed only to format an empty directory if the file has no `zookeeper.connect`, and must then be one
+    /// that `kafka-storage.sh random-uuid` could print. Otherwise it must be the id that ZooKeeper or the directory has.
+    pub cluster_id: Option<String>,
     /// Take over although no controller will serve the brokers, so that their partitions get no new leaders. Meant for a copy of
     /// ZooKeeper, never for a cluster in use, and refused if the file has `listeners`.
     pub unserved_brokers: bool,
@@ -52,6 +57,9 @@ pub struct RunOptions {
     pub accepts_loss: bool,
     #[doc(hidden)]
     pub interceptor: Option<Arc<dyn PortInterceptor>>,
+    /// Opens the sessions with ZooKeeper in place of the client that the file describes, for tests.
+    #[doc(hidden)]
+    pub connector: Option<Arc<dyn ZkConnector>>,
     /// The program's placement and policies.
     pub hooks: WriteHooks,
     /// The program's conditions for each stage.
@@ -59,7 +67,22 @@ pub struct RunOptions {
     /// The name of the file in failures.
     file: Option<PathBuf>,
     notes: NoteReceiver,
-    cancellation: BoxFuture<'static, ()>,
+    shutdown: Option<BoxFuture<'static, ()>>,
+}
+
+/// Leaves out the file's settings, because they contain passwords.
+impl fmt::Debug for RunOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RunOptions")
+            .field("file", &self.file)
+            .field("node_id", &self.config.node_id)
+            .field("data_dir", &self.config.data_dir)
+            .field("cluster_id", &self.cluster_id)
+            .field("unserved_brokers", &self.unserved_brokers)
+            .field("overrule_zk_governed", &self.overrule_zk_governed)
+            .field("accepts_loss", &self.accepts_loss)
+            .finish_non_exhaustive()
+    }
 }
 
 type NoteReceiver = Box<dyn Fn(&str) + Send + Sync>;
@@ -68,15 +91,17 @@ impl From<ControllerConfig> for RunOptions {
     fn from(config: ControllerConfig) -> Self {
         Self {
             config,
+            cluster_id: None,
             unserved_brokers: false,
             overrule_zk_governed: false,
             accepts_loss: false,
             interceptor: None,
+            connector: None,
             hooks: WriteHooks::default(),
             gates: StageGates::default(),
             file: None,
             notes: Box::new(|note| tracing::info!("{note}")),
-            cancellation: Box::pin(std::future::pending()),
+            shutdown: None,
         }
     }
 }
@@ -87,7 +112,7 @@ impl RunOptions {
     /// # Errors
     /// As [`ControllerConfig::read`].
     pub fn read(file: &Path) -> Result<Self, Failure> {
-        let config = ControllerConfig::read(file).map_err(|error| explain_unusable_file(Some(file), &error))?;
+        let config = ControllerConfig::read(file).map_err(|error| explain_unusable_file(Some(file), error))?;
         Ok(Self { file: Some(file.to_owned()), ..config.into() })
     }
 
@@ -97,154 +122,115 @@ impl RunOptions {
         Self { notes: Box::new(receiver), ..self }
     }
 
-    /// Makes [`Controller::run`] fail if `cancellation` resolves while it still waits for ZooKeeper. Nothing is written by then.
+    /// Stops the controller when `shutdown` resolves, as [`RunningController::stop`] does. If it is still starting then,
+    /// [`Controller::run`] fails with `CONTROLLER_STOPPED`. The future runs on the controller's threads, and replaces an earlier one.
     #[must_use]
-    pub fn with_cancellation(self, cancellation: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self { cancellation: Box::pin(cancellation), ..self }
+    pub fn with_shutdown(self, shutdown: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { shutdown: Some(Box::pin(shutdown)), ..self }
     }
 }
 
-fn explain_unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
+fn explain_unusable_file(file: Option<&Path>, error: ConfigError) -> Failure {
     let name = match file {
         Some(file) => file.display().to_string(),
         None => "the controller's file".to_owned(),
     };
     Failure::usage(format!("{name} can't be used"))
-        .because(error)
+        .classify(FailureCode::ConfigInvalid)
+        .because_of(error)
         .next("correct the file; docs/reference/cli/controller.md describes its keys")
 }
 
-/// A [`Controller`] that answers at its control socket, and serves metrics if its file says so. It has all methods of the controller.
-///
-/// End it with [`Self::stop`]. A program that exits without that loses nothing, as after a crash.
-#[must_use = "the controller is given up when this is dropped"]
-pub struct RunningController {
-    controller: Arc<Controller>,
-    control: ControlServer,
-    monitoring: Option<MonitoringServer>,
-    topics_at_start: u64,
-}
-
-impl Deref for RunningController {
-    type Target = Controller;
-
-    fn deref(&self) -> &Controller {
-        &self.controller
-    }
-}
-
-impl RunningController {
-    /// How many topics the cluster had when the controller started, which is about how many a copy will find.
-    #[doc(hidden)]
-    pub fn topics_at_start(&self) -> u64 {
-        self.topics_at_start
-    }
-
-    /// Answers the open requests, makes another voter the leader, closes the log, and returns the last status. After a hand-over it
-    /// also leaves the data directory to Kafka's controller.
-    ///
-    /// This does not give the controller role back: that takes [`Controller::roll_back`]. Without it the next [`Controller::run`] goes
-    /// on where this one was, and until then the brokers depend on the other controllers.
-    ///
-    /// # Errors
-    /// The log had stopped before, or could not be synced; or the directory can't be left to Kafka. Nothing that was acknowledged is lost.
-    pub async fn stop(self) -> Result<StatusReport, Failure> {
-        let (last, stopped) = self.stop_with_status().await;
-        stopped.map(|()| last)
-    }
-
-    /// [`Self::stop`], with the last status even if it fails.
-    #[doc(hidden)]
-    pub async fn stop_with_status(self) -> (StatusReport, Result<(), Failure>) {
-        let Self { controller, control, monitoring, .. } = self;
-        // A client that requested a rollback still waits for the answer.
-        control.finish().await;
-        drop(monitoring);
-
-        let last = controller.read_status().await;
-        let is_handed_over =
-            matches!(*controller.rollback_context.outcome.borrow(), Some(Ok(ShutdownReason::HandedOver)));
-        let data_dir = controller.data_dir.path.clone();
-
-        let mut stopped = controller.stop().await;
-        drop(controller);
-        if is_handed_over && stopped.is_ok() {
-            let hand_over = move || HandOverRecord::hand_over(&data_dir).map(drop);
-            stopped = run_blocking("the data directory was not left to Kafka", hand_over).await;
-        }
-        (last, stopped)
-    }
-}
-
 impl Controller {
-    /// Starts the controller that a [`ControllerConfig`] or [`RunOptions`] describe, on the current tokio runtime.
+    /// Starts the controller that a [`ControllerConfig`] or [`RunOptions`] describe, on threads of its own. Must be called within a
+    /// tokio runtime.
     ///
     /// It checks the file against the cluster before it writes anything, and formats the data directory or goes on with the log in
-    /// it. Once everything is copied it also starts without ZooKeeper. If the file has relays, the cluster is left alone until
+    /// it. Once everything is copied it also starts while ZooKeeper is down. If the file has relays, the cluster is left alone until
     /// [`Self::take_over`], and the log of a migration that was rolled back is set aside. Without relays it takes over as soon as
     /// all brokers run in migration mode.
+    ///
+    /// If the file has no `zookeeper.connect`, it goes on with a log that needs no ZooKeeper, or begins the log of the cluster
+    /// [`RunOptions::cluster_id`].
+    ///
+    /// If a controller of this program is still stopping in the same directory, it waits for that. Dropping the future stops what it
+    /// has started, and may leave the directory formatted. When it returns an error, the directory and the ports are free.
     ///
     /// # Errors
     /// The file can't be used, or does not fit the cluster: the failure lists every reason. ZooKeeper or a port is not available. The
     /// data directory is in use, damaged, handed over, or belongs to another cluster.
     pub async fn run(config: impl Into<RunOptions>) -> Result<RunningController, Failure> {
-        let RunOptions {
-            config,
-            unserved_brokers,
-            overrule_zk_governed,
-            accepts_loss,
-            interceptor,
-            hooks,
-            gates,
-            file,
-            notes,
-            cancellation,
-        } = config.into();
-        let unusable = |error| explain_unusable_file(file.as_deref(), &error);
-        let options = ControllerOptions::from_config(&config).map_err(unusable)?;
-        let options = ControllerOptions {
-            unserved_brokers,
-            overrule_zk_governed,
-            accepts_loss,
-            interceptor,
-            hooks,
-            gates,
-            ..options
-        };
-        let controllers = describe_controller(&config).map_err(unusable)?;
-        let facts =
-            check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;
+        let mut options = config.into();
+        let shutdown = options.shutdown.take();
+        host(options, shutdown).await
+    }
+}
 
-        let inspected = tokio::select! {
-            biased;
-            () = cancellation => return Err(Failure::failed("interrupted").next("start it again")),
-            inspected = inspect_zookeeper(&config, &options, facts, &notes) => inspected,
-        };
-        let cluster = match inspected {
-            Ok(cluster) => cluster,
-            // A finalized migration needs no ZooKeeper.
-            Err(failure) => {
-                start_without_zookeeper(&config.data_dir, &[ZkMigrationState::PostMigration], failure, &notes).await?
-            }
-        };
-        let data_dir = prepare_data_dir(&config, &options, &cluster, &notes).await?;
+/// A controller that has started, and its servers.
+pub(super) struct StartedController {
+    pub(super) controller: Arc<Controller>,
+    pub(super) control: ControlServer,
+    pub(super) monitoring: Option<MonitoringServer>,
+    pub(super) topics_at_start: u64,
+}
 
-        let controller = Arc::new(Self::start(options, data_dir).await?);
-        let status = controller.read_status().await;
-        if let Some(note) = version_note(config.quorum.metadata_version, status.metadata_version.as_deref()) {
-            notes(&note);
+/// Starts a controller on the current runtime, unless `stop` resolves first. If it fails, the log is closed.
+pub(super) async fn start(run: RunOptions, stop: impl Future<Output = ()>) -> Result<StartedController, Failure> {
+    let RunOptions {
+        config,
+        cluster_id,
+        unserved_brokers,
+        overrule_zk_governed,
+        accepts_loss,
+        interceptor,
+        connector,
+        hooks,
+        gates,
+        file,
+        notes,
+        shutdown: _,
+    } = run;
+    let unusable = |error| explain_unusable_file(file.as_deref(), error);
+    let options = ControllerOptions::from_config(&config).map_err(unusable)?;
+    let options = ControllerOptions {
+        unserved_brokers,
+        overrule_zk_governed,
+        accepts_loss,
+        interceptor,
+        connector: connector.unwrap_or(options.connector),
+        hooks,
+        gates,
+        ..options
+    };
+    let controllers = describe_controller(&config).map_err(unusable)?;
+    let facts = check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;
+
+    let interrupted =
+        |()| Failure::failed("interrupted").classify(FailureCode::ControllerStopped).next("start it again");
+    let mut interruption = pin!(stop.map(interrupted));
+    let cluster = tokio::select! {
+        biased;
+        failure = &mut interruption => return Err(failure),
+        cluster = identify_cluster(&config, &options, cluster_id.as_deref(), facts, &notes) => cluster?,
+    };
+    let data_dir = prepare_data_dir(&config, &options, &cluster, &notes).await?;
+
+    let controller = Arc::new(Controller::start_unless(interruption, options, data_dir).await?);
+    let status = controller.read_status().await;
+    if let Some(note) = version_note(config.quorum.metadata_version, status.metadata_version.as_deref()) {
+        notes(&note);
+    }
+
+    match start_servers(&config, &controller, &notes).await {
+        Ok((control, monitoring)) => {
+            let topics_at_start = cluster.topics.unwrap_or(status.topics);
+            Ok(StartedController { controller, control, monitoring, topics_at_start })
         }
-
-        match start_servers(&config, &controller, &notes).await {
-            Ok((control, monitoring)) => {
-                Ok(RunningController { controller, control, monitoring, topics_at_start: cluster.topics })
+        Err(failure) => {
+            if let Err(stop_failure) = controller.stop().await {
+                tracing::warn!("{stop_failure}");
             }
-            Err(failure) => {
-                if let Err(stop_failure) = controller.stop().await {
-                    tracing::warn!("{stop_failure}");
-                }
-                Err(failure)
-            }
+            Err(failure)
         }
     }
 }
@@ -274,8 +260,10 @@ async fn check_file(
         }
     }
 
-    if options.settings.migration_enable == Some(false) && !has_migrated(&config.data_dir).await {
+    let forbids_migration = options.settings.names_zookeeper() && options.settings.migration_enable == Some(false);
+    if forbids_migration && !has_migrated(&config.data_dir).await {
         return Err(Failure::blocked("the configuration forbids the migration")
+            .classify(FailureCode::ConfigInvalid)
             .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
             .next("set it to true on every controller and broker, or leave it out of this file"));
     }
@@ -300,12 +288,12 @@ async fn prepare_data_dir(
             Some(id) => format!("process {id}"),
             None => "another process".to_owned(),
         };
-        return Err(Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
+        return Err(in_use_failure(path, &holder)
             .why("a controller answers at its control socket")
             .next("use that one, or stop it first"));
     }
 
-    if !config.quorum.relays.is_empty() {
+    if !config.quorum.relays.is_empty() && options.settings.names_zookeeper() {
         let path = path.clone();
         let old_log = run_blocking("the data directory could not be inspected", move || set_aside(&path)).await?;
         if let Some(old_log) = old_log {
@@ -317,9 +305,12 @@ async fn prepare_data_dir(
     let ClusterIdentity { cluster_id, place, topics } = cluster;
     let data_dir =
         DataDir::prepare_async(path.clone(), config.node_id, cluster_id.clone(), options.metadata_version).await?;
+    let found = match topics {
+        Some(topics) => format!("at {place}, {}", counted(*topics, "topic")),
+        None => format!("with {place}"),
+    };
     notes(&format!(
-        "cluster {cluster_id} at {place}, {}; {} {}",
-        counted(*topics, "topic"),
+        "cluster {cluster_id} {found}; {} {}",
         if data_dir.is_new { "formatted" } else { "continuing in" },
         data_dir.path.display()
     ));
@@ -335,7 +326,8 @@ async fn start_servers(
     let Some(address) = &config.metrics_listener else { return Ok((control, None)) };
     let monitoring = MonitoringServer::start(address, Arc::clone(controller)).await.map_err(|error| {
         Failure::failed(format!("can't listen for monitoring at {address}"))
-            .because(&error)
+            .classify(choose_bind_code(&error))
+            .because_of(error)
             .next(format!("choose another address in {}", keys::METRICS_LISTENER))
     })?;
     notes(&format!("metrics at http://{}/metrics", monitoring.address));
@@ -360,7 +352,47 @@ struct ClusterIdentity {
     cluster_id: String,
     /// ZooKeeper's address for the operator's note, or a few words that say why ZooKeeper is not used.
     place: String,
-    topics: u64,
+    /// `None` if they were not counted.
+    topics: Option<u64>,
+}
+
+/// Finds out which cluster the controller belongs to, and checks that it is `expected_id`. Nothing is written.
+async fn identify_cluster(
+    config: &ControllerConfig,
+    options: &ControllerOptions,
+    expected_id: Option<&str>,
+    facts: ClusterFacts,
+    notes: &NoteReceiver,
+) -> Result<ClusterIdentity, Failure> {
+    let cluster = if options.settings.names_zookeeper() {
+        match inspect_zookeeper(config, options, facts, notes).await {
+            Ok(cluster) => cluster,
+            // A finalized migration needs no ZooKeeper.
+            Err(failure) => {
+                start_without_zookeeper(&config.data_dir, &[ZkMigrationState::PostMigration], failure, notes).await?
+            }
+        }
+    } else {
+        let cluster_id = match DataDir::read(&config.data_dir)? {
+            Some(found) => found.cluster_id,
+            None => {
+                let flag = config.quorum.properties.get("zookeeper.metadata.migration.enable");
+                let wants_migration = flag.is_some_and(|flag| flag.trim().eq_ignore_ascii_case("true"));
+                check_new_cluster_id(expected_id, wants_migration, &config.data_dir)?
+            }
+        };
+        ClusterIdentity { cluster_id, place: "no ZooKeeper".to_owned(), topics: None }
+    };
+
+    match expected_id {
+        Some(expected) if expected != cluster.cluster_id => {
+            Err(Failure::usage(format!("this is not cluster {expected:?}"))
+                .classify(FailureCode::ConfigInvalid)
+                .why(format!("its ZooKeeper or its data directory belongs to cluster {}", cluster.cluster_id))
+                .next("correct the id or the controller's file; a new cluster needs a new data directory"))
+        }
+        _ => Ok(cluster),
+    }
 }
 
 /// Inspects ZooKeeper before anything is written anywhere.
@@ -398,7 +430,7 @@ async fn inspect_zookeeper(
     let findings = check(CheckOccasion::Launch, &facts);
     refuse(&findings, &format!("the migration of cluster {} can't start", summary.cluster_id))
         .map_err(|failure| failure.field("cluster_id", &summary.cluster_id))?;
-    Ok(ClusterIdentity { cluster_id: summary.cluster_id, place: summary.connect_string, topics: summary.topics })
+    Ok(ClusterIdentity { cluster_id: summary.cluster_id, place: summary.connect_string, topics: Some(summary.topics) })
 }
 
 /// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
@@ -440,7 +472,7 @@ async fn start_without_zookeeper(
         _ => ("everything is copied, so this controller starts, and waits for ZooKeeper", "an unreachable ZooKeeper"),
     };
     notes(&format!("{why}; the error was: {failure}"));
-    Ok(ClusterIdentity { cluster_id, place: place.to_owned(), topics })
+    Ok(ClusterIdentity { cluster_id, place: place.to_owned(), topics: Some(topics) })
 }
 
 #[cfg(test)]

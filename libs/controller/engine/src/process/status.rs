@@ -109,7 +109,7 @@ impl Controller {
             data_dir: self.data_dir.path.display().to_string(),
             process: Some(std::process::id()),
             build: Some(ProgramBuild::own().clone()),
-            zookeeper: Some(self.connector.describe()),
+            zookeeper: self.settings.names_zookeeper().then(|| self.connector.describe()),
             metadata_version: image.features().metadata_version().map(|version| version.to_string()),
             log_end_offset: end.end_offset.0,
             log_epoch: end.epoch.0,
@@ -273,6 +273,10 @@ impl Controller {
     /// a takeover. A difference that is already in `warnings` is not repeated. That can happen because the driver also
     /// reports differences between controllers during dual-write.
     pub(super) fn add_own_warnings(&self, mut warnings: Vec<String>) -> Vec<String> {
+        // The driver advises to remove the ZooKeeper settings, without knowing whether there are any.
+        if !self.settings.names_zookeeper() {
+            warnings.clear();
+        }
         let mut differences = self.setting_differences();
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
         warnings.extend(differences);

@@ -14,6 +14,7 @@ use diagnostics::Failure;
 use kafka_config::OldestRelease;
 use kafka_config::controller_config::keys;
 
+use metadata_core::brokers::BrokerIds;
 use metadata_core::metadata_version::MetadataVersionRange;
 use migration::gate::{DivergenceBudget, Gate};
 use migration::propagate::BrokerChannel;
@@ -22,9 +23,10 @@ use restart_control::roll::{LeadershipKeeper, LedgerKeeper, RestartTracker};
 use restart_control::verdict::ClientObserver;
 use store_kraft::{QuorumLog, SupervisedTask};
 use store_zk::{ControllerZnodeRegistration, ZkStore};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 
-use super::{Controller, RollObservers};
+use super::end::{LifeStage, MigrationTask};
+use super::{Controller, RollObservers, choose_bind_code};
 use crate::changes::ChangeRules;
 use crate::end_conditions::EndConditions;
 use crate::monitoring::ScraperTracker;
@@ -42,9 +44,10 @@ use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret};
 use crate::startup::start::{gather_start_facts, refuse_start};
 use crate::takeover::TakeoverContext;
 use crate::takeover_order::StoredOrder;
+use crate::without_zookeeper::NoZooKeeper;
 use crate::zookeeper_store::{is_migration_enabled, secret_of, store_options};
 
-/// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
+/// Starts a controller on a log that is open. If it fails or is dropped, its tasks are aborted, and the log stays open.
 pub(super) async fn start_controller(
     log: Arc<dyn QuorumLog>,
     mut options: ControllerOptions,
@@ -54,13 +57,7 @@ pub(super) async fn start_controller(
         options.connector = interceptor.connector(options.connector);
     }
     let settings_check = options.brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
-    let secret_check = match check_start(log.as_ref(), &options, settings_check.as_deref()).await {
-        Ok(secret_check) => secret_check,
-        Err(failure) => {
-            close_log(log.as_ref()).await;
-            return Err(failure);
-        }
-    };
+    let secret_check = check_start(log.as_ref(), &options, settings_check.as_deref()).await?;
     // A log that already has a metadata version keeps it.
     options.metadata_version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
 
@@ -75,13 +72,6 @@ pub(super) async fn start_controller(
         RollObservers { restarts: Arc::new(restarts), leadership, clients: Arc::new(clients) }
     });
     ControllerBuilder { log, options, data_dir, settings_check, observers, ledger }.build(secret_check).await
-}
-
-/// Closes the log of a controller whose start is refused.
-pub(super) async fn close_log(log: &dyn QuorumLog) {
-    if let Err(error) = log.shutdown().await {
-        tracing::error!(%error, "the log did not close cleanly");
-    }
 }
 
 async fn check_start(
@@ -133,10 +123,10 @@ impl ControllerBuilder {
             None => ports,
         });
         let (migration, handle) =
-            built.map_err(|error| Failure::failed("the migration can't be started").because(&error))?;
+            built.map_err(|error| Failure::failed("the migration can't be started").because_of(error))?;
         let chronicle = StateChronicle::start(handle.watch());
         let tool_requests = ToolRequests::watch(self.build_store(), &self.log, handle.watch());
-        let running = Mutex::new(Some(tokio::spawn(migration.run())));
+        let migration = MigrationTask::spawn(migration);
 
         let gate = Gate::over(&self.log.image(), DivergenceBudget::default());
         let write_locks = WriteLocks::default();
@@ -192,7 +182,8 @@ impl ControllerBuilder {
             chronicle,
             tool_requests,
             client_requests,
-            running,
+            migration,
+            stage: watch::Sender::new(LifeStage::Running),
             gate,
             write_locks,
             writer,
@@ -279,9 +270,12 @@ impl ControllerBuilder {
         };
         let checked = Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists });
 
+        let broker_ids: Box<dyn BrokerIds> =
+            if settings.names_zookeeper() { Box::new(store.broker_ids()) } else { Box::new(NoZooKeeper) };
+
         let builder = MigrationBuilder::new(self.migration_options(), log(), checked, Arc::<ZkStore>::clone(store))
             .voters(self.log.controllers())
-            .brokers(Box::new(store.broker_ids()), Arc::new(ReplicaCounter(Arc::clone(store))))
+            .brokers(broker_ids, Arc::new(ReplicaCounter(Arc::clone(store))))
             .channel(channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>))
             .finalization_check(Some(Arc::<EndConditions>::clone(end_conditions)));
         (builder, deliveries)
@@ -317,7 +311,7 @@ impl ControllerBuilder {
 
         migration.registers_brokers = options.registers_brokers;
         migration.overrule_zk_governed = options.overrule_zk_governed;
-        migration.zookeeper_fingerprint = Some(options.settings.fingerprint());
+        migration.zookeeper_fingerprint = options.zookeeper_fingerprint();
         migration.inter_broker_listener = options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone());
         migration.relay_endpoints = self.relay_endpoints().map(RelayEndpoints::endpoints).unwrap_or_default();
 
@@ -452,7 +446,11 @@ impl ControllerBuilder {
                 std::io::ErrorKind::AddrInUse => format!("free that address, or choose another one in {key}"),
                 _ => format!("choose an address of this machine in {key}"),
             };
-            Failure::failed("can't listen for brokers").because(&error).next(step)
+            Failure::failed("can't listen for brokers")
+                .classify(choose_bind_code(&error.reason))
+                .because(&error)
+                .with_source(error.reason)
+                .next(step)
         })?;
         Ok((serving, self.log.attend("following the brokers", following)))
     }

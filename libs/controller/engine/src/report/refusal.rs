@@ -1,8 +1,9 @@
 //! When a migration has stopped for good, and how its process exits then.
 
-use diagnostics::{CHECK_CREDENTIALS, Failure, OperatorAction};
+use diagnostics::{CHECK_CREDENTIALS, Failure, FailureCode, OperatorAction};
 use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;
+use migration::finalization::FinalizationBlocker;
 use migration::{DriverDecision, DriverState, MigrationStatus};
 
 /// After this many refusals in a row before the copy, waiting for other credentials is pointless.
@@ -27,6 +28,7 @@ pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
         ),
         (DriverState::ZkGoverned, _) => Some(
             Failure::blocked("another controller has been active in ZooKeeper since this log was last written to it")
+                .classify(FailureCode::ZkGoverned)
                 .whys(reasons)
                 .why(
                     "messages are at stake: brokers in ZooKeeper mode follow that controller, while brokers in KRaft \
@@ -72,12 +74,32 @@ pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
         {
             Some(
                 Failure::failed("ZooKeeper refuses this controller's credentials")
+                    .classify(FailureCode::CredentialsRefused)
                     .whys(reasons)
                     .next(CHECK_CREDENTIALS),
             )
         }
         _ => None,
     }
+}
+
+/// Marks the refusal of a finalization as too early if all of its blockers go away as the migration goes on.
+pub(crate) fn classify_refused_finalization(refusal: Failure, blockers: &[FinalizationBlocker]) -> Failure {
+    use FinalizationBlocker::{
+        AliveInZooKeeper, BrokersUnknown, Fenced, LogKeepsGrowing, NotMigrated, RegisteredInZooKeeperMode,
+    };
+    let is_temporary = |blocker: &FinalizationBlocker| {
+        matches!(
+            blocker,
+            AliveInZooKeeper(_)
+                | RegisteredInZooKeeperMode { .. }
+                | NotMigrated { .. }
+                | Fenced { .. }
+                | BrokersUnknown
+                | LogKeepsGrowing
+        )
+    };
+    if blockers.iter().all(is_temporary) { refusal.classify(FailureCode::TooEarly) } else { refusal }
 }
 
 /// The reasons in a status. One may have several lines.
@@ -90,7 +112,7 @@ pub fn reasons_of(status: &MigrationStatus) -> Vec<String> {
 mod tests {
     use std::sync::Arc;
 
-    use diagnostics::ExitStatus;
+    use diagnostics::{ExitStatus, Recovery};
     use metadata_core::contract::{MemLog, MemStore};
     use metadata_core::id::NodeId;
     use migration::{Migration, MigrationOptions};
@@ -102,6 +124,20 @@ mod tests {
             Migration::builder(MigrationOptions::new("c"), Arc::new(MemLog::new()), Arc::new(MemStore::new()));
         let (_, handle) = builder.sole_voter(NodeId(1)).without_brokers().build().unwrap();
         handle.watch().borrow().clone()
+    }
+
+    #[test]
+    fn a_finalization_is_worth_waiting_for_only_if_no_blocker_needs_an_operator() {
+        let alive = || FinalizationBlocker::AliveInZooKeeper(NodeId(1));
+        for (blockers, recovery) in [
+            (vec![alive(), FinalizationBlocker::LogKeepsGrowing], Recovery::Wait),
+            (vec![alive(), FinalizationBlocker::Divergent { znodes: 1, first: Vec::new() }], Recovery::AskOperator),
+            (vec![FinalizationBlocker::IgnoredRequests(Vec::new())], Recovery::AskOperator),
+            (vec![FinalizationBlocker::Objection(String::new())], Recovery::AskOperator),
+        ] {
+            let refusal = classify_refused_finalization(Failure::blocked("no"), &blockers);
+            assert_eq!(refusal.recovery(), recovery, "{blockers:?}");
+        }
     }
 
     #[test]

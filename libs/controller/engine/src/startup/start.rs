@@ -68,7 +68,8 @@ pub async fn gather_start_facts(
     }
 
     // This may have to read every ACL znode, so it is skipped if the controller has an authorizer and does not need it.
-    if !controllers.names_authorizer {
+    let has_metadata_anywhere = has_cluster_metadata(image) || settings.names_zookeeper();
+    if !controllers.names_authorizer && has_metadata_anywhere {
         facts.zookeeper.guarded_resource = find_guarded_resource(image, connector.as_ref()).await?;
     }
     facts.gathered.extend([FactSource::ControllerFile, FactSource::Registrations, FactSource::AccessControl]);

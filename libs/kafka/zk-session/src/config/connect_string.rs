@@ -41,7 +41,10 @@ pub struct ConnectString {
 }
 
 impl ConnectString {
-    /// The servers, at least one.
+    /// Stands for no ZooKeeper at all. No text is parsed to this.
+    pub(super) const NONE: Self = Self { servers: Vec::new(), chroot: String::new() };
+
+    /// The servers: at least one, except in the settings of a controller without ZooKeeper.
     pub fn servers(&self) -> &[ServerAddress] {
         &self.servers
     }

@@ -158,6 +158,39 @@ impl ZkSettings {
             notes: collect_notes(&keys)?,
         })
     }
+
+    /// Like [`Self::from_properties`], for the file of a controller, which need not have `zookeeper.connect`. Without it there are no
+    /// servers, the migration is disabled, and the other keys for ZooKeeper are ignored.
+    ///
+    /// # Errors
+    /// As [`Self::from_properties`].
+    pub fn of_controller(
+        properties: &Properties,
+        read: &dyn Fn(&Path) -> Result<String, ConfigError>,
+    ) -> Result<Self, ConfigError> {
+        let keys = SettingsReader(properties);
+        if keys.value_or_typo_error("zookeeper.connect")?.is_some() {
+            return Self::from_properties(properties, read);
+        }
+        let mut notes = Vec::new();
+        if properties.keys().any(|key| key.starts_with("zookeeper.") && key != "zookeeper.connect") {
+            notes.push("the keys zookeeper.* have no effect: zookeeper.connect is not set".to_owned());
+        }
+        Ok(Self {
+            client: ZkClientConfig::new(ConnectString::NONE),
+            secure_acls: false,
+            max_in_flight: MAX_IN_FLIGHT_DEFAULT,
+            migration_enable: Some(false),
+            delete_topics: keys.flag("delete.topic.enable")?.unwrap_or(true),
+            password_encoder: None,
+            notes,
+        })
+    }
+
+    /// Whether there is a ZooKeeper to connect to; see [`Self::of_controller`].
+    pub fn names_zookeeper(&self) -> bool {
+        !self.client.connect.servers().is_empty()
+    }
 }
 
 fn read_text(file: &Path) -> Result<String, ConfigError> {
