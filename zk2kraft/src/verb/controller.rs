@@ -99,13 +99,13 @@ pub(crate) async fn run(
     }
 }
 
-/// Prints the notes of the start, and lets Ctrl-C end the wait for ZooKeeper.
+/// Prints the notes of the start, and lets Ctrl-C stop the controller, even while it starts.
 fn attach_terminal(options: RunOptions, interrupt: &InterruptSignal, shell: &Shell) -> RunOptions {
     let shell = shell.clone();
     let interrupt = interrupt.clone();
     options
         .with_notes(move |note| shell.note(note))
-        .with_cancellation(async move { interrupt.wait_until_requested().await })
+        .with_shutdown(async move { interrupt.wait_until_requested().await })
 }
 
 /// Follows the migration to the requested state, or until it is interrupted.
