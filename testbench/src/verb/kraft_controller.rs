@@ -2,24 +2,21 @@
 //! without any ZooKeeper. Several of them form a quorum.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use controller_engine::control::ControlServer;
-use controller_engine::{Controller, ControllerOptions};
+use controller_engine::{Controller, RunOptions};
 use data_directory::data_dir::DataDir;
 use data_directory::random_ids::generate_uuid;
 use diagnostics::Failure;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use kafka_config::{Properties, SecurityProtocol};
+use kafka_wire::client::BrokerSettings;
 use metadata_core::metadata_version::MetadataVersion;
 use preflight::unusable_file;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-/// The settings that the file need not have. Its ZooKeeper is never connected to: a log that begins with the migration flag off
-/// was created in KRaft mode.
-const DEFAULTS: &str =
-    "process.roles=controller\nnode.id=3000\nlisteners=CONTROLLER://127.0.0.1:9093\nzookeeper.connect=localhost:1";
+/// The settings that the file need not have.
+const DEFAULTS: &str = "process.roles=controller\nnode.id=3000\nlisteners=CONTROLLER://127.0.0.1:9093";
 
 /// Pause between two polls of a log that has no records yet.
 const POLL: Duration = Duration::from_millis(10);
@@ -48,93 +45,65 @@ pub(crate) async fn run(args: KraftControllerArgs, shell: &Shell) -> VerbResult 
     let given = args.file.as_deref().map(Properties::read).transpose()?.unwrap_or_default();
     let settings = given.iter().fold(defaults, |all, (key, value)| all.with(key, value));
     let unusable = |error| unusable_file(args.file.as_deref().unwrap_or(Path::new("the defaults")), &error);
-    let config = ControllerConfig::of(settings.with("zookeeper.metadata.migration.enable", false)).map_err(unusable)?;
-    let own = config.node_id;
-    let path = &config.data_dir;
-    let cluster_id = match (&args.cluster_id, DataDir::read(path)?) {
-        (Some(named), _) => named.clone(),
-        (None, Some(found)) => found.cluster_id,
-        (None, None) => generate_uuid()?.to_string(),
-    };
-    let mut options = ControllerOptions::from_config(&config).map_err(unusable)?;
-    options.metadata_version = args.metadata_version;
-    options.successor = None;
-    // There are no access control entries from elsewhere that would need an authorizer.
-    if let Some(brokers) = &mut options.brokers {
-        brokers.facts.names_authorizer = true;
+    let mut config = ControllerConfig::of(settings).map_err(unusable)?;
+    // Set here and not in the file, whose key accepts only the versions at which a migration can begin.
+    config.quorum.metadata_version = Some(args.metadata_version);
+
+    let mut options = RunOptions::from(config.clone());
+    options.cluster_id = args.cluster_id;
+    if options.cluster_id.is_none() && DataDir::read(&config.data_dir)?.is_none() {
+        options.cluster_id = Some(generate_uuid()?.to_string());
     }
-    for note in &options.serving.notes {
-        shell.note(format_args!("note: {note}"));
-    }
-    let protocol =
-        options.brokers.as_ref().and_then(|brokers| brokers.facts.file.protocol_of(&config.quorum.listener_name));
-    let data_dir = DataDir::prepare_async(path.clone(), own, cluster_id, args.metadata_version).await?;
-    let controller = Arc::new(Controller::start(options, data_dir.clone()).await?);
-    let reached = ControllerEndpoints {
-        voters: config.quorum.voters.unwrap_or_default().to_string(),
-        protocol: protocol.unwrap_or(SecurityProtocol::PLAINTEXT).name(),
-        is_temporary: path.starts_with(temporary.path()),
+    let notes = shell.clone();
+    let options = options
+        .with_notes(move |note| notes.note(note))
+        .with_shutdown(async move { interrupt.wait_until_requested().await });
+    let controller = Controller::run(options).await?;
+
+    let announcing = async {
+        while controller.image().features().metadata_version().is_none() {
+            tokio::time::sleep(POLL).await;
+        }
+        let is_temporary = config.data_dir.starts_with(temporary.path());
+        announce(&config, &controller.read_status().await.cluster_id, is_temporary, shell);
+        std::future::pending().await
     };
-    let result = tokio::select! {
-        result = serve(&controller, &data_dir, &reached, shell) => result,
-        () = interrupt.wait_until_requested() => Ok(VerbOutcome::printed()),
+    let end = tokio::select! {
+        end = controller.wait_for_end() => end,
+        never = announcing => never,
     };
     let stopped = controller.stop().await;
-    let outcome = result?;
+    end?;
     stopped?;
-    Ok(outcome)
+    Ok(VerbOutcome::printed())
 }
 
-/// How brokers reach the controllers.
-struct ControllerEndpoints {
-    voters: String,
-    /// Kafka's name of the security protocol.
-    protocol: &'static str,
-    /// Whether the log is deleted at the end.
-    is_temporary: bool,
-}
-
-/// Serves until the controller ends by itself.
-async fn serve(
-    controller: &Arc<Controller>,
-    data_dir: &DataDir,
-    reached: &ControllerEndpoints,
-    shell: &Shell,
-) -> VerbResult {
-    while controller.read_status().await.metadata_version.is_none() {
-        tokio::time::sleep(POLL).await;
-    }
-    let _server = ControlServer::start(&data_dir.path, Arc::<Controller>::clone(controller))?;
-    announce(data_dir, reached, shell);
-    Err(controller.wait_until_ended().await)
-}
-
-fn announce(
-    data_dir: &DataDir,
-    ControllerEndpoints { voters, protocol, is_temporary }: &ControllerEndpoints,
-    shell: &Shell,
-) {
-    let DataDir { path, cluster_id, .. } = data_dir;
+/// Prints how brokers reach the controllers. `is_temporary` is whether the log is deleted at the end.
+fn announce(config: &ControllerConfig, cluster_id: &str, is_temporary: bool, shell: &Shell) {
+    let quorum = &config.quorum;
+    let voters = quorum.voters.clone().unwrap_or_default().to_string();
+    let protocol = BrokerSettings::of(quorum.properties.iter()).protocol_of(&quorum.listener_name);
+    let protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT).name();
     shell
         .print_line(format_args!("the controller is ready; Ctrl-C stops it. A broker needs this in its configuration"));
     shell.print_line("");
     shell.print_line("  process.roles=broker");
     shell.print_line("  controller.listener.names=CONTROLLER");
     shell.print_line(format_args!("  controller.quorum.voters={voters}"));
-    if *protocol != "PLAINTEXT" {
+    if protocol != "PLAINTEXT" {
         shell.print_line(format_args!("  listener.security.protocol.map=..., CONTROLLER:{protocol}"));
     }
     shell.print_line("");
     shell.print_line(format_args!(
         "and a directory formatted for cluster {cluster_id}: kafka-storage.sh format -t {cluster_id} -c FILE"
     ));
-    if *is_temporary {
+    if is_temporary {
         shell.note("its log is deleted when it stops; set log.dirs in its file to keep it");
     }
     let ready = VerbOutcome::done()
         .field("cluster_id", cluster_id)
         .field("controller_quorum_voters", voters)
-        .field("data_dir", Path::display(path).to_string());
+        .field("data_dir", config.data_dir.display().to_string());
     if let Some(fields) = ready.into_fields() {
         shell.print_object(true, fields);
     }
