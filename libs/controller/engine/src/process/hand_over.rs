@@ -80,6 +80,7 @@ impl Controller {
         HandOverOptions { dry_run, accepted }: HandOverOptions,
         reporter: &ProgressReporter,
     ) -> Result<HandOverReport, Failure> {
+        self.check_running()?;
         if !dry_run {
             self.await_scrapes(reporter).await?;
         }

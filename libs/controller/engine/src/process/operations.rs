@@ -5,7 +5,6 @@ use std::time::Duration;
 use broker_service::serve::live_zk_mode_brokers;
 use control_protocol::{
     BrokerModes, ChangeReport, FinalizeChecks, FinalizeReport, QuorumReport, SyncedReport, VerifyReport,
-    explain_store_error,
 };
 use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, list_repair_steps};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
@@ -124,6 +123,7 @@ impl Controller {
     }
 
     async fn check_clients(&self, accepted: &AcceptedFindings) -> Result<(), Failure> {
+        self.check_running()?;
         let Some(observers) = &self.observers else { return Ok(()) };
         observers.restarts.accept(&self.log.image(), accepted).await;
         observers.clients.await_verdict(accepted).await.check()
@@ -137,6 +137,7 @@ impl Controller {
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
                  controllers",
             )
+            .classify(diagnostics::FailureCode::TooEarly)
             .next_by(OperatorAction::TakeOver, "wait until they have shown it, or until the takeover is rolled back"));
         }
 
@@ -148,7 +149,7 @@ impl Controller {
                     WriteOutcome::NotApplied => "the migration is not finalized",
                     WriteOutcome::Unknown => "it is not known whether the migration is finalized",
                 };
-                explain_store_error(error)
+                self.explain_migration_error(error)
                     .while_doing(what)
                     .whys(reasons_of(&status))
                     .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
@@ -190,6 +191,7 @@ impl Controller {
             .whys(blockers.iter().map(ToString::to_string))
             .with_codes(self.end_conditions.codes())
             .next("fix these problems, then run the same command again");
+        let failure = crate::report::refusal::classify_refused_finalization(failure, blockers);
         steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next)
     }
 
@@ -208,11 +210,12 @@ impl Controller {
     async fn pause_for_comparison(&self) -> Result<DualWritePause, Failure> {
         let held = timeout(SETTLE_MAX, self.handle.hold()).await.map_err(|_| {
             Failure::failed("can't compare now")
+                .temporary()
                 .why(format!("dual-write did not settle within {} s", SETTLE_MAX.as_secs()))
                 .next_by(OperatorAction::ShowStatus, "try again once you know the reason")
         })?;
         held.map_err(|error| {
-            explain_store_error(error)
+            self.explain_migration_error(error)
                 .while_doing("can't compare now")
                 .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
         })
@@ -232,7 +235,7 @@ impl Controller {
             Err(Error::not_applied(ErrorKind::Unavailable, message))
         });
         repaired.map_err(|error| {
-            explain_store_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
+            self.explain_migration_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
                 OperatorAction::ShowStatus,
                 "the controller corrects ZooKeeper as soon as it can; see what delays it",
             )

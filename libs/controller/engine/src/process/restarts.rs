@@ -45,7 +45,10 @@ impl Controller {
         let image = self.log.image();
         let left_out = self.left_out();
 
-        let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
+        let not_yet = |what: &str| {
+            Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"))
+                .classify(diagnostics::FailureCode::TooEarly)
+        };
         let is_forward = question.direction == RollDirection::Forward;
         let is_running =
             status.state == DriverState::DualWrite || image.zk_migration_state() == ZkMigrationState::PostMigration;
@@ -210,7 +213,8 @@ impl Controller {
         if self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
             return Ok(None);
         }
-        let ask_again = |what: &str, error| Failure::blocked(what).because(&error).next("ask again in a moment");
+        let ask_again =
+            |what: &str, error| Failure::blocked(what).temporary().because_of(error).next("ask again in a moment");
         let caught_up = self.handle.catch_up_with_brokers().await;
         caught_up.map_err(|error| ask_again("the settings that brokers have written are not known yet", error))?;
         let present = self.store.broker_ids().next_brokers().await;
@@ -277,6 +281,7 @@ impl Controller {
         let service = self.service().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         service.unregister_broker(id).await.map_err(|error| {
             Failure::failed(format!("it is not known whether broker {id} is retired"))
+                .classify(diagnostics::FailureCode::OutcomeUnknown)
                 .why(error.to_string())
                 .next("run the same command again")
         })

@@ -39,6 +39,7 @@ impl Controller {
     /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
     /// answers.
     pub async fn roll_back(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
+        self.check_running()?;
         // A broker that has just been restarted may still be tested with a proof topic. Wait for that to end, because
         // no controller would delete the topic after the rollback.
         let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };

@@ -15,6 +15,7 @@ use migration::{DriverState, MigrationStatus};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
+use super::end::stopped_failure;
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
 use crate::takeover::deletions::find_stuck_deletions;
@@ -72,6 +73,7 @@ impl Controller {
             ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_takeover(&order).await,
             ZkMigrationState::PostMigration => {
                 return Err(Failure::blocked("there are no brokers to take over: the migration is finalized")
+                    .classify(diagnostics::FailureCode::NoMigration)
                     .next_by(OperatorAction::ShowStatus, "see how the brokers are"));
             }
             _ => {}
@@ -107,6 +109,7 @@ impl Controller {
                     };
                     break report_outcome(ended, is_trial, report, &status.borrow())?;
                 }
+                () = self.wait_until_stopping() => return Err(stopped_failure()),
                 // Once the migration has ended, only the outcome is left to wait for.
                 Ok(()) = status.changed() => {}
             }
@@ -117,6 +120,7 @@ impl Controller {
             };
             if !leads {
                 return Err(Failure::failed("this controller no longer leads: the next one goes on with the takeover")
+                    .classify(diagnostics::FailureCode::NotLeader)
                     .next_by(
                         OperatorAction::ShowStatus,
                         "find the controller that leads now, and run the same command there",
@@ -329,10 +333,6 @@ fn add_absence_advice(refusal: Failure, status: &MigrationStatus) -> Failure {
     let Some(assessment) = &status.assessment else { return refusal };
     let is_any_absent = assessment.brokers.iter().flat_map(|broker| &broker.unready).any(UnreadyReason::is_absence);
     if is_any_absent { refusal.next_by(OperatorAction::CheckCluster, ABSENT_BROKER_ADVICE) } else { refusal }
-}
-
-fn stopped_failure() -> Failure {
-    Failure::failed("the controller has stopped").next("check its log, then start it again")
 }
 
 /// Turns the outcome of a takeover into the result of `takeover`.

@@ -24,6 +24,8 @@ fn refuse_for_now(reasons: impl IntoIterator<Item: ToString>) -> Failure {
     Failure::blocked("these brokers can't be restarted now")
         .whys(reasons.into_iter().map(|reason| reason.to_string()))
         .with_code(MessageCode::RestartMustWait)
+        .with_main_code(MessageCode::RestartMustWait)
+        .temporary()
         .next("ask again in a moment")
 }
 

@@ -11,6 +11,7 @@ pub const PERMIT_VALIDITY: Duration = Duration::from_secs(600);
 /// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
 pub fn refuse_concurrent_restart(reasons: Vec<String>) -> Failure {
     Failure::blocked("another broker is being restarted")
+        .temporary()
         .whys(reasons)
         .next_by(OperatorAction::AwaitBroker, "wait until it is back")
         .next(format!(
