@@ -3,8 +3,8 @@
 use kafka_log::MetaProperties;
 use kafka_log::disk::FileSystem;
 use kafka_log::layout::{
-    BOOTSTRAP_CHECKPOINT, CACHE_DIR, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR, ROLLED_BACK_DIR,
-    finished_name, list_names,
+    BACKUPS_DIR, BOOTSTRAP_CHECKPOINT, CACHE_DIR, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR,
+    ROLLED_BACK_DIR, finished_name, list_names,
 };
 use kafka_log::lock::DirectoryLock;
 use kafka_log::properties::random_directory_id;
@@ -19,8 +19,8 @@ use crate::sidecar::Sidecar;
 
 /// The names that we create in a data directory. They don't prevent [`format`], so that it can be run again after an
 /// interruption.
-const OWN_NAMES: [&str; 6] =
-    [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
+const OWN_NAMES: [&str; 7] =
+    [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR, BACKUPS_DIR];
 
 /// The name of something in a directory that we did not create, if there is anything.
 pub(crate) fn foreign_content(layout: &DirectoryLayout) -> Result<Option<String>> {

@@ -253,8 +253,11 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
     let mut controller = start()?;
     let waits = |status: &serde_json::Value| status["driver_state"] == "WAIT_FOR_BROKERS";
     wait_for_status(&cluster.data_dir, &mut controller, "WAIT_FOR_BROKERS", waits).await?;
-    ask_leader::<TakeoverReport>(&cluster.data_dir, &ControlRequest::TakeOver { order: TakeoverRequest::default() })
-        .await?;
+    ask_leader::<TakeoverReport>(
+        &cluster.data_dir,
+        &ControlRequest::TakeOver { order: TakeoverRequest::default(), is_checked: true },
+    )
+    .await?;
     shell.print_line("the brokers follow our controller, and both sides change settings");
 
     let ledger = WriteLedger::default();

@@ -192,7 +192,7 @@ impl Cluster {
     }
 
     pub(crate) async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
-        self.request(ControlRequest::TakeOver { order }).await
+        self.request(ControlRequest::TakeOver { order, is_checked: true }).await
     }
 
     pub(crate) async fn check_takeover(&self) -> Result<TakeoverReport, Failure> {
@@ -201,7 +201,11 @@ impl Cluster {
 
     /// Finalizes although the brokers, which are only znodes, are not in KRaft mode.
     pub(crate) async fn finalize_without_brokers(&self) -> Result<FinalizeReport, Failure> {
-        self.request(ControlRequest::Finalize { accepted: "BROKER_LEFT_BEHIND:*".parse().unwrap() }).await
+        self.request(ControlRequest::Finalize {
+            accepted: "BROKER_LEFT_BEHIND:*".parse().unwrap(),
+            is_locked_out: false,
+        })
+        .await
     }
 
     /// Asks the running controller for a change.

@@ -85,8 +85,8 @@ const ARROWS: [(&str, &str); 37] = [
     ("rollout-sim", "control-protocol diagnostics kafka-config metadata-core restart-control rollout"),
     (
         "preflight",
-        "checks control-protocol controller-engine data-directory deployment diagnostics fencing kafka-config kafka-log \
-         kafka-wire metadata-core restart-control rollout store-zk zk-session znodes",
+        "checks control-protocol controller-engine data-directory deployment diagnostics kafka-config kafka-log \
+         kafka-wire metadata-core restart-control rollout zk-session znodes",
     ),
     (
         "offline",

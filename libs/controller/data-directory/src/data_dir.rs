@@ -11,6 +11,7 @@ use control_protocol::explain_store_error;
 use diagnostics::{Failure, OperatorAction, run_blocking};
 use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use kafka_log::DirectoryLock;
+pub use kafka_log::layout::BACKUPS_DIR;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;

@@ -64,7 +64,7 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         String::from_iter(accepted.iter().map(|acceptance| format!(", accepting {acceptance}")))
     };
     let description = match request {
-        ControlRequest::TakeOver { order } => {
+        ControlRequest::TakeOver { order, .. } => {
             let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();
             format!("take over{}{without}", flag(order.trial_seconds.is_some(), "on trial"))
         }
@@ -73,7 +73,7 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
             flag(question.direction == RollDirection::Back, "back to ZooKeeper mode"),
             accepting(&question.accepted)
         ),
-        ControlRequest::Finalize { accepted } => format!("finalize{}", accepting(accepted)),
+        ControlRequest::Finalize { accepted, .. } => format!("finalize{}", accepting(accepted)),
         ControlRequest::Rollback { dry_run: false, despite_brokers, .. } => {
             format!("rollback{}", flag(*despite_brokers, "despite brokers"))
         }
@@ -189,7 +189,11 @@ mod on_files {
             Err::<(), _>(Failure::blocked("not yet"))
         };
         AuditLog::of(dir.path())
-            .record_around(None, &ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap() }, work)
+            .record_around(
+                None,
+                &ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap(), is_locked_out: false },
+                work,
+            )
             .await
             .unwrap_err();
         assert_eq!(results(), [(command(), Some("not yet".to_owned()))]);

@@ -9,6 +9,7 @@ use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use broker_service::settings::ServingSettings;
 use checks::{ControllerFacts, MigrationProcedure};
 use data_directory::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
+use diagnostics::Failure;
 use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
@@ -34,11 +35,7 @@ impl ControllerOptions {
     /// The key, and why its value, or the file that it names, can't be used.
     pub fn from_config(config: &ControllerConfig) -> Result<Self, ConfigError> {
         let quorum = &config.quorum;
-        let read = |file: &Path| {
-            std::fs::read_to_string(file)
-                .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
-        };
-        let settings = ZkSettings::from_properties(&quorum.properties, &read)?;
+        let settings = read_zookeeper_settings(quorum)?;
         let brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
         Ok(Self {
             metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
@@ -48,9 +45,29 @@ impl ControllerOptions {
             successor: brokers.as_ref().map(|_| SuccessorConfig::of(config)).transpose()?,
             brokers,
             serving: ServingSettings::of(&quorum.properties)?,
+            accepted: quorum.accepted.clone(),
             ..Self::new(settings.client.connector()?, settings)
         })
     }
+}
+
+/// The settings for ZooKeeper, with the credentials in the files that they name.
+pub(crate) fn read_zookeeper_settings(quorum: &QuorumConfig) -> Result<ZkSettings, ConfigError> {
+    let read = |file: &Path| {
+        std::fs::read_to_string(file)
+            .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
+    };
+    ZkSettings::from_properties(&quorum.properties, &read)
+}
+
+pub(crate) fn explain_unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
+    let name = match file {
+        Some(file) => file.display().to_string(),
+        None => "the controller's file".to_owned(),
+    };
+    Failure::usage(format!("{name} can't be used"))
+        .because(error)
+        .next("correct the file; docs/reference/cli/controller.md describes its keys")
 }
 
 fn unusable(reason: impl Display) -> ConfigError {

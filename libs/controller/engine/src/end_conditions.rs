@@ -1,10 +1,11 @@
 //! The conditions for ending the migration, beyond the guards of `migration::finalization`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use control_protocol::roll::RollReport;
-use diagnostics::{AcceptedFindings, NextStep};
+use control_protocol::roll::{RollObstacle, RollReport};
+use diagnostics::{Acceptance, AcceptedFindings, Code, Failure, NextStep, OperatorAction};
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use parking_lot::Mutex;
@@ -12,23 +13,32 @@ use restart_control::roll::{LedgerKeeper, RestartTracker};
 use store_kraft::QuorumLog;
 use store_zk::ZkStore;
 
+use crate::marks::check_marks;
+use crate::options::ControllerOptions;
 use crate::settings::{SettingsCheck, describe_findings, is_skipped};
+use crate::stage_gates::{GatedStage, StageGates};
+use crate::standing_acceptances::add_standing;
 
 /// Checks the conditions for finalizing the migration:
 /// - the controllers have the same settings as the brokers;
-/// - every restarted broker has shown that it still has its messages;
+/// - every restarted broker has shown that it still has its messages, and that its listeners answer as before;
 /// - no setting that a broker wrote would be lost, or keep a broker from starting;
-/// - no rollback has begun, and no restart is under way.
+/// - no rollback has begun, and no restart is under way;
+/// - the brokers' log directories are marked, except in a dry run;
+/// - the program's gates are open.
 pub(crate) struct EndConditions {
     log: Arc<dyn QuorumLog>,
     store: Arc<ZkStore>,
     ledger: Arc<LedgerKeeper>,
     brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
+    gates: StageGates,
     remedies: Mutex<Vec<NextStep>>,
     codes: Mutex<Vec<String>>,
     /// The findings that the finalizing operator accepts. They are kept here because `migration` has only the flag
     /// `despite_brokers`, which covers all brokers at once.
     accepted: Mutex<AcceptedFindings>,
+    /// What is accepted even if no operator has asked, because the migration flag was removed.
+    standing: AcceptedFindings,
     /// Lets only one finalization at a time use `accepted`.
     turn: tokio::sync::Mutex<()>,
 }
@@ -40,12 +50,15 @@ impl EndConditions {
         store: Arc<ZkStore>,
         ledger: Arc<LedgerKeeper>,
         brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
+        options: &ControllerOptions,
     ) -> Self {
         Self {
             log,
             store,
             ledger,
             brokers,
+            gates: options.gates.clone(),
+            standing: options.accepted.clone(),
             remedies: Mutex::default(),
             codes: Mutex::default(),
             accepted: Mutex::default(),
@@ -85,50 +98,99 @@ impl EndConditions {
         self.codes.lock().clone()
     }
 
-    /// Returns the objections that concern the brokers, and the remedies for them.
-    async fn check_brokers(&self, despite_brokers: bool) -> (Vec<String>, Vec<NextStep>) {
+    /// Returns the objections that concern the brokers.
+    async fn check_brokers(&self, despite_brokers: bool, accepted: &AcceptedFindings) -> EndObjections {
         let image = self.log.image();
+        let mut found = EndObjections::default();
         let Some((settings, restarts)) = &self.brokers else {
-            let mut objections = Vec::new();
             if !despite_brokers {
-                objections.extend(unserved_brokers_objection(&image));
+                found.texts.extend(unserved_brokers_objection(&image));
             }
-            return (objections, Vec::new());
+            return found;
         };
 
-        let accepted = self.accepted.lock().clone();
-        let mut objections = settings.find_blockers(&*self.log, &accepted).await;
-        let mut codes = settings.list_difference_codes();
-        let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image, &accepted));
+        found.texts = settings.find_blockers(&*self.log, accepted).await;
+        found.codes = settings.list_difference_codes();
+        found.remedies.extend(settings.suggest_skipping_brokers(&image, accepted));
 
         let mut roll = RollReport::default();
         restarts.compare_end_offsets(&image, &mut roll).await;
-        if let Err(loss) = roll.check_messages_confirmed(|id| is_skipped(id, &accepted)) {
-            objections.push(loss.to_string());
-            remedies.extend_from_slice(loss.remedies());
-            codes.extend(loss.list_codes());
-        }
+        found.add(roll.check_messages_confirmed(|id| is_skipped(id, accepted)));
+        // A permit checks this for the brokers before it, but no permit follows the last broker.
+        restarts.check_listeners(&image, &mut roll).await;
+        found.add(check_listeners(&roll, accepted));
 
-        *self.codes.lock() = codes;
         // Checked last, because a broker may have written a harmful setting since the last permit was granted, or while
         // the brokers were being queried above.
-        objections
-            .extend(describe_findings(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
-        (objections, remedies)
+        let restart_blockers = settings.find_restart_blockers(&self.log.image(), self.store.held_back());
+        found.texts.extend(describe_findings(&restart_blockers));
+        found
     }
 }
 
 #[async_trait]
 impl FinalizationCheck for EndConditions {
-    async fn find_objections(&self, FinalizeOptions { despite_brokers, .. }: FinalizeOptions) -> Vec<String> {
-        let (mut objections, mut remedies) = self.check_brokers(despite_brokers).await;
-        if let Err(refusal) = self.ledger.read().and_then(|ledger| ledger.check_may_finalize()) {
-            objections.push(refusal.to_string());
-            remedies.extend_from_slice(refusal.remedies());
+    async fn find_objections(&self, FinalizeOptions { despite_brokers, dry_run }: FinalizeOptions) -> Vec<String> {
+        let accepted = add_standing(&self.accepted.lock(), &self.standing);
+        let registered = self.log.image().cluster().brokers().map(|(id, _)| id).collect();
+        let gates = self.gates.check(GatedStage::Finalize, registered).await;
+
+        let mut found = self.check_brokers(despite_brokers, &accepted).await;
+        found.add(self.ledger.read().and_then(|ledger| ledger.check_may_finalize()));
+        found.add(gates);
+        // The marks are asked for last, because a rollback has to undo them.
+        if !dry_run
+            && found.texts.is_empty()
+            && let Err(unmarked) = check_marks(&self.log.image(), &accepted)
+        {
+            // With its remedies, because after the removal of the flag this text is all that the status shows.
+            found.texts.push(format!("{unmarked:#}"));
+            found.codes.extend(unmarked.list_codes());
         }
-        *self.remedies.lock() = remedies;
-        objections
+
+        *self.remedies.lock() = found.remedies;
+        *self.codes.lock() = found.codes;
+        found.texts
     }
+}
+
+/// What keeps the migration from ending.
+#[derive(Default)]
+struct EndObjections {
+    texts: Vec<String>,
+    remedies: Vec<NextStep>,
+    codes: Vec<String>,
+}
+
+impl EndObjections {
+    fn add(&mut self, checked: Result<(), Failure>) {
+        if let Err(refusal) = checked {
+            self.texts.push(refusal.to_string());
+            self.remedies.extend_from_slice(refusal.remedies());
+            self.codes.extend(refusal.list_codes());
+        }
+    }
+}
+
+/// Checks that no listener of a restarted broker answers worse than before, unless that broker need not answer.
+fn check_listeners(roll: &RollReport, accepted: &AcceptedFindings) -> Result<(), Failure> {
+    let mut changed = BTreeSet::new();
+    let mut reasons = Vec::new();
+    for obstacle in roll.list_obstacles() {
+        if let RollObstacle::ListenerWorse { broker, .. } = obstacle
+            && !is_skipped(broker, accepted)
+        {
+            changed.insert(broker);
+            reasons.push(obstacle.to_string());
+        }
+    }
+    if changed.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::blocked("a restarted broker does not answer as before")
+        .whys(reasons)
+        .with_codes(changed.iter().map(|id| Acceptance::new(Code::ListenerChanged, id)))
+        .next_by(OperatorAction::accept_for(Code::ListenerChanged, &changed), "if that is intended, go on"))
 }
 
 /// The objection of a controller that serves no brokers, if a broker has registered in KRaft mode while the controllers
@@ -144,9 +206,27 @@ fn unserved_brokers_objection(image: &MetadataImage) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use control_protocol::roll::{ListenerChange, ListenerOutcome};
+    use metadata_core::id::NodeId;
     use restart_control::roll::testkit::{broker, image};
 
     use super::*;
+
+    #[test]
+    fn a_listener_that_answers_worse_holds_the_end_back_unless_its_broker_is_skipped() {
+        let gone = || ListenerOutcome::Worse(ListenerChange::Gone);
+        for (outcome, accepted, codes) in [
+            (ListenerOutcome::AsBefore, "", &[][..]),
+            (ListenerOutcome::NewCertificate, "", &[]),
+            (gone(), "", &["LISTENER_CHANGED:3"]),
+            (gone(), "BROKER_NOT_ASKED:3", &[]),
+        ] {
+            let mut roll = RollReport::default();
+            roll.broker_mut(NodeId(3)).listeners = Some([("OUTSIDE".to_owned(), outcome)].into());
+            let refusal = check_listeners(&roll, &accepted.parse().unwrap()).err();
+            assert_eq!(refusal.map(|refusal| refusal.list_codes()).unwrap_or_default(), codes);
+        }
+    }
 
     #[test]
     fn a_controller_that_serves_no_brokers_does_not_vouch_for_those_in_kraft_mode() {

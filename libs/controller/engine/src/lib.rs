@@ -27,6 +27,8 @@ pub mod audit;
 #[doc(hidden)]
 pub mod change;
 mod changes;
+#[doc(hidden)]
+pub mod cluster_check;
 mod compare;
 mod configure;
 #[doc(hidden)]
@@ -36,6 +38,7 @@ mod interceptor;
 mod inventory;
 #[cfg(feature = "test-requests")]
 mod log_entrance;
+mod marks;
 #[doc(hidden)]
 pub mod monitoring;
 mod options;
@@ -46,6 +49,7 @@ mod report;
 mod rollback;
 mod settings;
 mod stage_gates;
+mod standing_acceptances;
 mod startup;
 mod takeover;
 mod takeover_order;
@@ -67,6 +71,7 @@ pub use kafka_config::kraft_mode::KafkaRelease;
 pub use kafka_config::{BrokerRelease, ConfigError, Properties};
 pub use {metadata_core, migration};
 
+pub use self::cluster_check::{CheckedCluster, check_cluster};
 pub use self::compare::ComparisonDetail;
 pub use self::compare::{ComparisonTarget, compare};
 pub use self::configure::{describe_controller, describe_controllers, read_client_security};
@@ -83,7 +88,7 @@ pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};
 pub use self::rollback::ShutdownReason;
 pub use self::rollback::check_nothing_to_roll_back;
-pub use self::stage_gates::*;
+pub use self::stage_gates::{GateContext, GatedStage, StageGate, StageGates};
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::startup::start::{gather_start_facts, refuse_start};
 pub use self::takeover::deletions::find_stuck_deletions;

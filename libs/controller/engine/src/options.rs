@@ -5,12 +5,14 @@ use std::sync::Arc;
 use broker_service::hooks::WriteHooks;
 use broker_service::serve::{AdvertisedVoters, RelayEndpoints};
 use broker_service::settings::ServingSettings;
-use checks::ControllerFacts;
+use checks::{ControllerFacts, MigrationProcedure};
 use data_directory::data_dir::DataDir;
 use data_directory::hand_over::SuccessorConfig;
+use diagnostics::AcceptedFindings;
 use kafka_wire::client::ChannelSecurity;
 use kafka_wire::server::ListenerSecurity;
 use metadata_core::controllers::ControllerAnnouncement;
+use metadata_core::id::NodeId;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use store_kraft::{KraftLogOptions, PeerOptions};
 use zk_session::ZkConnector;
@@ -58,6 +60,10 @@ pub struct ControllerOptions {
     pub hooks: WriteHooks,
     /// The embedding program's conditions for each stage.
     pub gates: StageGates,
+    /// See [`crate::Controller::accepted`].
+    pub accepted: AcceptedFindings,
+    /// See [`crate::RunOptions::checks_automatic_takeover`].
+    pub checks_automatic_takeover: bool,
 }
 
 impl ControllerOptions {
@@ -80,6 +86,8 @@ impl ControllerOptions {
             interceptor: None,
             hooks: WriteHooks::default(),
             gates: StageGates::default(),
+            accepted: AcceptedFindings::default(),
+            checks_automatic_takeover: false,
         }
     }
 
@@ -92,6 +100,19 @@ impl ControllerOptions {
             zookeeper_reachable: None,
             settings: self.brokers.as_ref().map(|brokers| brokers.facts.file.cluster.summary()).unwrap_or_default(),
         }
+    }
+
+    /// What the rules need to know of controller `id` with these options.
+    pub(crate) fn describe_controller(&self, id: NodeId) -> ControllerFacts {
+        let mut facts = match &self.brokers {
+            Some(brokers) => brokers.facts.clone(),
+            None => ControllerFacts {
+                procedure: MigrationProcedure::Unserved { is_accepted: self.unserved_brokers },
+                ..ControllerFacts::default()
+            },
+        };
+        facts.ids.insert(id);
+        facts
     }
 
     /// How the log in `data_dir` is opened.

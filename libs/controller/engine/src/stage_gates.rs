@@ -1,5 +1,228 @@
 //! The conditions that a program which embeds the controller sets for each stage.
+//!
+//! | stage | its gates are asked | but not |
+//! | --- | --- | --- |
+//! | takeover | before an order, in its dry run, and before a controller without relays claims ZooKeeper | once a takeover is under way or done |
+//! | restart | before a permit on the way to KRaft mode, and for the report of the roll | for a broker that is down, or a permit that was granted already |
+//! | finalization | before it, in its dry run, and when the migration flag is removed | once it is done |
+//! | hand-over | before it, and in its dry run | once it has begun |
+//!
+//! A rollback asks no gate.
 
-/// The program's gates.
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, thread};
+
+use checks::{Finding, FindingSubject, refuse};
+use diagnostics::{Code, Failure};
+use futures::future::join_all;
+use metadata_core::id::NodeId;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+/// How long a gate may take. An operator waits 30 s for a permit, which has other work to do as well.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+
+/// How many calls of one gate may be unanswered. A thread can't be stopped, so without a bound a gate that hangs would
+/// cost one for each request.
+const OPEN_CALLS_MAX: usize = 16;
+
+/// A stage that a gate can hold back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum GatedStage {
+    /// The controller role is taken from the brokers, permanently or on trial.
+    Takeover,
+    /// Running brokers are restarted on their way to KRaft mode.
+    Restart,
+    /// The migration is finalized, which can't be undone.
+    Finalize,
+    /// The log is handed over to Apache Kafka's controllers.
+    HandOver,
+}
+
+impl GatedStage {
+    fn describe(self) -> &'static str {
+        match self {
+            Self::Takeover => "the takeover",
+            Self::Restart => "the restart",
+            Self::Finalize => "the finalization",
+            Self::HandOver => "the hand-over",
+        }
+    }
+}
+
+/// What a gate is asked to allow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GateContext {
+    /// The stage.
+    pub stage: GatedStage,
+    /// The brokers that would be taken over or restarted; for the later stages all that are registered.
+    pub brokers: BTreeSet<NodeId>,
+}
+
+/// Allows a stage, or returns the reason why it must wait. It is called on a thread of its own, so it may block. A call
+/// does not mean that the stage follows, because dry runs and reports ask too, and one request may ask twice.
+///
+/// If it panics, or takes more than five seconds, it counts as closed for that request.
+pub type StageGate = Arc<dyn Fn(&GateContext) -> Result<(), String> + Send + Sync>;
+
+#[derive(Clone)]
+struct RegisteredGate {
+    stage: GatedStage,
+    gate: StageGate,
+    open_calls: Arc<Semaphore>,
+}
+
+impl RegisteredGate {
+    /// Returns the reason if the gate is closed.
+    async fn ask(&self, context: GateContext) -> Result<(), String> {
+        let asking = async {
+            let slot = Arc::clone(&self.open_calls).acquire_owned().await.map_err(|error| error.to_string())?;
+            let gate = Arc::clone(&self.gate);
+            let runtime = Handle::current();
+            let (sender, answer) = oneshot::channel();
+            let call = move || {
+                let _slot = slot;
+                let _runtime = runtime.enter();
+                drop(sender.send(gate(&context)));
+            };
+            // Not one of tokio's blocking threads, because a runtime waits for those when it is dropped.
+            let spawned = thread::Builder::new().name("stage-gate".to_owned()).spawn(call);
+            spawned.map_err(|error| format!("it could not be asked: {error}"))?;
+            answer.await.unwrap_or_else(|_| Err("it has panicked".to_owned()))
+        };
+        let describe_timeout = |_| Err(format!("it has not answered within {} s", ANSWERED_WITHIN.as_secs()));
+        timeout(ANSWERED_WITHIN, asking).await.unwrap_or_else(describe_timeout)
+    }
+}
+
+/// The program's gates. By default there are none.
 #[derive(Clone, Default)]
-pub struct StageGates {}
+pub struct StageGates {
+    gates: Vec<RegisteredGate>,
+}
+
+impl fmt::Debug for StageGates {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.gates.iter().map(|gate| gate.stage)).finish()
+    }
+}
+
+impl StageGates {
+    /// Adds a gate. A stage begins only if all of its gates allow it. Only the active controller asks them, so give
+    /// every controller of a quorum the same ones.
+    pub fn add(&mut self, stage: GatedStage, gate: StageGate) {
+        self.gates.push(RegisteredGate { stage, gate, open_calls: Arc::new(Semaphore::new(OPEN_CALLS_MAX)) });
+    }
+
+    pub(crate) fn has_gate(&self, stage: GatedStage) -> bool {
+        self.gates.iter().any(|gate| gate.stage == stage)
+    }
+
+    /// Asks the gates of a stage, and returns a finding for each that is closed.
+    pub(crate) async fn find_closed(&self, stage: GatedStage, brokers: BTreeSet<NodeId>) -> Vec<Finding> {
+        let context = GateContext { stage, brokers };
+        let mut asking = Vec::new();
+        for gate in self.gates.iter().filter(|gate| gate.stage == stage) {
+            asking.push(gate.ask(context.clone()));
+        }
+
+        let mut closed = Vec::new();
+        for reason in join_all(asking).await.into_iter().filter_map(Result::err) {
+            let subject = FindingSubject::Other(format!("the gate before {}", stage.describe()));
+            let remedy = "ask again once the program that runs the controllers allows it";
+            closed.push(Finding::new(Code::GateClosed, subject, reason, remedy));
+        }
+        closed
+    }
+
+    /// Asks the gates of a stage.
+    ///
+    /// # Errors
+    /// Blocked, with the reason of each gate that is closed.
+    pub(crate) async fn check(&self, stage: GatedStage, brokers: BTreeSet<NodeId>) -> Result<(), Failure> {
+        refuse(&self.find_closed(stage, brokers).await, &format!("{} is not allowed now", stage.describe()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use diagnostics::ExitStatus;
+    use tokio::sync::RwLock;
+
+    use super::*;
+
+    fn with_gate(gate: impl Fn(&GateContext) -> Result<(), String> + Send + Sync + 'static) -> StageGates {
+        let mut gates = StageGates::default();
+        gates.add(GatedStage::Restart, Arc::new(gate));
+        gates
+    }
+
+    async fn ask(gates: &StageGates) -> Result<(), Failure> {
+        gates.check(GatedStage::Restart, [NodeId(2)].into()).await
+    }
+
+    #[tokio::test]
+    async fn a_stage_needs_all_of_its_gates_and_no_others() {
+        let mut gates = with_gate(|_| Ok(()));
+        gates.add(GatedStage::Finalize, Arc::new(|_| Err("never".to_owned())));
+        ask(&gates).await.unwrap();
+
+        gates.add(GatedStage::Restart, Arc::new(|context| Err(format!("{:?}\nis busy", context.brokers.first()))));
+        gates.add(GatedStage::Restart, Arc::new(|_| Err("it is Friday".to_owned())));
+        let refusal = ask(&gates).await.unwrap_err();
+        assert_eq!((refusal.exit(), refusal.list_codes()), (ExitStatus::Blocked, vec!["GATE_CLOSED".to_owned()]));
+        let text = refusal.to_string();
+        assert!(text.contains("2))") && text.contains("is busy") && text.contains("it is Friday"), "{text}");
+        assert!(!text.contains("never") && !text.contains('\n'), "{text}");
+    }
+
+    #[tokio::test]
+    async fn a_gate_that_panics_or_hangs_is_closed_for_that_request_only() {
+        let calls = AtomicUsize::new(0);
+        let release = Arc::new(Barrier::new(2));
+        let hang = Arc::clone(&release);
+        let gates = with_gate(move |_| {
+            match calls.fetch_add(1, Ordering::SeqCst) {
+                0 => panic!("a secret"),
+                1 => _ = hang.wait(),
+                _ => {}
+            }
+            Ok(())
+        });
+        for words in ["it has panicked", "it has not answered"] {
+            let refusal = ask(&gates).await.unwrap_err();
+            assert!(refusal.has_code("GATE_CLOSED") && refusal.to_string().contains(words), "{refusal}");
+        }
+        ask(&gates).await.unwrap();
+        release.wait();
+    }
+
+    #[tokio::test]
+    async fn a_gate_that_keeps_hanging_takes_a_bounded_number_of_threads() {
+        let calls = Arc::new(AtomicUsize::new(0));
+        let lock = Arc::new(RwLock::new(()));
+        let gates = with_gate({
+            let calls = Arc::clone(&calls);
+            let lock = Arc::clone(&lock);
+            move |_| {
+                calls.fetch_add(1, Ordering::SeqCst);
+                drop(lock.blocking_read());
+                Ok(())
+            }
+        });
+        let held = lock.write().await;
+        let answers = join_all((0..2 * OPEN_CALLS_MAX).map(|_| ask(&gates))).await;
+        assert!(answers.iter().all(Result::is_err));
+        assert_eq!(calls.load(Ordering::SeqCst), OPEN_CALLS_MAX);
+        drop(held);
+        ask(&gates).await.unwrap();
+    }
+}

@@ -16,6 +16,8 @@ pub const RAFT_DIR: &str = "raft";
 pub const CACHE_DIR: &str = "cache";
 /// Logs of earlier migrations that were rolled back. They are never read.
 pub const ROLLED_BACK_DIR: &str = "rolled-back";
+/// Backups of ZooKeeper from before a takeover. A controller never reads them.
+pub const BACKUPS_DIR: &str = "backups";
 /// Kafka's name for the file that identifies the directory's owner.
 pub const META_PROPERTIES: &str = "meta.properties";
 /// Kafka's name for the file with the first records of an empty log.

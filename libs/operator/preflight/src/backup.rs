@@ -4,48 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use control_protocol::zookeeper_read_failure;
+pub use controller_engine::cluster_check::backup::{read, read_until_stable, read_without_access_lists};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use zk_session::fake::FakeZooKeeper;
-use znodes::backup::{BackupOrigin, ZkBackup};
+use znodes::backup::ZkBackup;
 
 use crate::{ZooKeeperSource, ZooKeeperTarget};
-
-/// Reads a ZooKeeper once.
-///
-/// # Errors
-/// It can't be reached, or refuses a read.
-pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    store_zk::backup::read_backup(zookeeper.connector.as_ref(), describe_origin(zookeeper))
-        .await
-        .map_err(zookeeper_read_failure)
-}
-
-/// Like [`read`], but without the znodes' access lists. That is faster, and enough if the backup is never restored.
-///
-/// # Errors
-/// As [`read`].
-pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    store_zk::backup::read_backup_without_lists(zookeeper.connector.as_ref(), describe_origin(zookeeper))
-        .await
-        .map_err(zookeeper_read_failure)
-}
-
-/// Reads repeatedly until the znodes stop changing. Also returns the paths of any that kept changing.
-///
-/// # Errors
-/// As [`read`].
-pub async fn read_until_stable(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
-    store_zk::backup::read_backup_at_rest(zookeeper.connector.as_ref(), describe_origin(zookeeper))
-        .await
-        .map_err(zookeeper_read_failure)
-}
-
-fn describe_origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {
-    BackupOrigin::live(format!("read from {}", zookeeper.connector.describe()))
-}
 
 /// Reads a backup file.
 ///
@@ -82,6 +48,8 @@ pub fn load_in_memory(file: &Path, source: &ZooKeeperSource) -> Result<ZooKeeper
 
 #[cfg(test)]
 mod on_files {
+    use znodes::backup::BackupOrigin;
+
     use super::*;
 
     #[test]

@@ -1,25 +1,22 @@
-//! The whole check: gathers the facts, and applies every rule.
+//! The whole check: that of a controller, with the brokers' files and the machines added.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, MigrationProcedure, check_all};
+use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, MigrationProcedure};
+use controller_engine::cluster_check::{self, CheckedCluster, OpenCheck};
 use controller_engine::{describe_controllers, read_client_security};
 use deployment::setup::MigrationSetup;
 use diagnostics::{AcceptedFindings, Code, Failure};
 use kafka_config::BrokerConfig;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
-use store_zk::access_lists::PARTITIONS_READ_MAX;
 
 use crate::changes::describe_changes;
-use crate::clients::read_groups;
-use crate::gather::list_znodes_outside_chroot;
-use crate::log_directories::check_log_directories;
+use crate::log_directories::{check_log_directories, compare_log_directories};
 use crate::platform::choose_platform;
 use crate::second_reading::confirm_differences;
-use crate::transactions::FirstReading;
-use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, backup, gather, read_channel_security, unusable_file};
+use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, backup, read_channel_security, unusable_file};
 
 /// The ids that the controllers are expected to have until a file names them.
 const USUAL_CONTROLLER_IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
@@ -37,7 +34,7 @@ pub struct CheckRequest {
     pub broker_configs: Vec<PathBuf>,
     /// Kafka's client settings for the connections to brokers; by default those in the controllers' file.
     pub broker_client_config: Option<PathBuf>,
-    /// The findings that the operator has accepted, beside those in `zk2kraft.toml`.
+    /// The findings that the operator has accepted, beside those in `zk2kraft.toml` and in the controllers' file.
     pub accepted: AcceptedFindings,
 }
 
@@ -46,31 +43,49 @@ pub struct CheckRequest {
 /// # Errors
 /// ZooKeeper or a file on this machine can't be read. A blocker is a finding, and not an error.
 pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failure> {
-    let (zookeeper, mut cluster) = request.gather().await?;
+    let (zookeeper, cluster) = request.gather().await?;
     let security = request.read_security()?;
     let is_live = request.backup_file.is_none();
 
-    let open_transactions = FirstReading::take(&cluster.facts, &security).await;
+    let mut check = OpenCheck::begin(cluster, &security).await;
     if is_live {
-        cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
-        cluster.facts.brokers.groups = read_groups(&cluster.facts, &security).await;
+        check.add_live_facts(&zookeeper).await?;
     }
 
     let mut changes = Vec::new();
     if let Some(setup) = &request.setup {
-        add_machines(setup, &security, &mut cluster.facts).await?;
-        changes = describe_changes(&setup.file, &cluster.facts.machines);
+        add_machines(setup, &security, &mut check.cluster.facts).await?;
+        changes = describe_changes(&setup.file, &check.cluster.facts.machines);
     }
 
     // The second readings come last, so that whatever was only in flux has had time to settle.
     if is_live {
-        confirm_differences(&zookeeper, request.setup.as_ref(), &mut cluster).await?;
+        confirm_differences(&zookeeper, request.setup.as_ref(), &mut check.cluster).await?;
     }
-    cluster.facts.transactions = open_transactions.confirm(&security).await;
+    let CheckedCluster { findings, cluster } = check.finish().await;
 
     let has_file = request.zookeeper.config_file.is_some();
-    let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
+    let (findings, deferred) = defer_file_findings(findings, has_file);
     Ok(CheckResults { zookeeper, cluster, findings, changes, deferred })
+}
+
+/// Gathers what ZooKeeper, the brokers and their `files` say, and compares the log directories that are on this machine.
+/// `security` is for the connections to brokers.
+///
+/// # Errors
+/// There is no ZooKeeper, no cluster in it, or it refuses a read.
+pub async fn gather(
+    zookeeper: &ZooKeeperTarget,
+    controllers: &ControllerFacts,
+    files: Vec<BrokerFile>,
+    security: &ChannelSecurity,
+) -> Result<ZooKeeperCluster, Failure> {
+    let ZooKeeperCluster { summary, mut facts } = cluster_check::gather(zookeeper, controllers, security).await?;
+    if let Some(image) = &facts.image {
+        facts.log_directories = compare_log_directories(image, &summary.cluster_id, &files);
+    }
+    facts.brokers.files = files;
+    Ok(ZooKeeperCluster { summary, facts })
 }
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to
@@ -129,7 +144,8 @@ impl CheckRequest {
         let security = self.read_security()?;
         let mut cluster = gather(&zookeeper, &controllers, self.read_broker_configs()?, &security).await?;
         let accepted_in_file = self.setup.iter().flat_map(|setup| setup.file.accept.iter());
-        cluster.facts.accepted = accepted_in_file.chain(self.accepted.iter()).cloned().collect();
+        cluster.facts.accepted = self.zookeeper.read_quorum_config()?.accepted;
+        cluster.facts.accepted.extend(accepted_in_file.chain(self.accepted.iter()).cloned());
         cluster.facts.is_in_pods = self.setup.as_ref().is_some_and(|setup| setup.file.statefulset.is_some());
         Ok((zookeeper, cluster))
     }
@@ -206,9 +222,9 @@ pub struct CheckResults {
 }
 
 impl CheckResults {
-    /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
+    /// See [`ZooKeeperCluster::is_large`].
     pub fn is_large(&self) -> bool {
-        self.cluster.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)
+        self.cluster.is_large()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::ClusterFacts;
+use controller_engine::cluster_check::gather_from_brokers;
 use controller_engine::{describe_controllers, read_client_security};
 use deployment::hosts::BrokerHost;
 use deployment::kubernetes::FoundStatefulSet;
@@ -19,8 +20,8 @@ use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::id::NodeId;
 use rollout::PARALLEL_MACHINES_MAX;
 
+use crate::dynamic_configs::read_dynamic_configs;
 use crate::ensemble::{list_members, replace_loopback};
-use crate::gather::{gather_from_brokers, read_dynamic_configs};
 use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, unusable_file};
 
 /// The controllers' first port if a controller shares its machine with a broker, which may be using 9092.

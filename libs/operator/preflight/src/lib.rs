@@ -1,22 +1,21 @@
 //! Gathers everything that can be known before a migration, and applies the rules of [`checks`]. It changes nothing in
-//! the cluster.
+//! the cluster. What needs no machine is in `controller_engine::cluster_check`, which controllers use too.
 //!
 //! - [`check_cluster`] is the whole check, and [`CheckSummary`] its result in words.
 //! - [`write_setup`] writes `zk2kraft.toml` from what the cluster says of itself.
-//! - [`SetupInspector`] checks the cluster for the stages of [`rollout`].
+//! - [`SetupInspector`] checks the cluster for the stages of [`rollout`], and [`FileInspector`] does so without machines.
 //! - [`ZooKeeperSource`] finds a ZooKeeper, and [`backup`] reads one into a file, or from one.
 //! - [`check_remaining_steps`] is for a migration that has begun, and [`find_remains`] for one that is over.
 //! - [`check_stopped`] and [`check_brokers`] also serve the conversion of a stopped cluster.
 
 mod activity;
 pub mod backup;
-mod broker_query;
 mod changes;
 mod check;
 mod clients;
 mod discovery;
+mod dynamic_configs;
 mod ensemble;
-mod gather;
 mod inspector;
 mod log_directories;
 mod machines;
@@ -28,16 +27,16 @@ mod second_reading;
 mod summary;
 #[cfg(test)]
 mod tests;
-mod transactions;
 mod zookeeper;
 mod zookeeper_clients;
 
+pub use controller_engine::cluster_check::{ZooKeeperCluster, ZooKeeperTarget};
+
 pub use self::activity::{StoppedCluster, check_stopped};
-pub use self::check::{CheckRequest, CheckResults, check_cluster};
+pub use self::check::{CheckRequest, CheckResults, check_cluster, gather};
 pub use self::clients::format_inventory;
 pub use self::discovery::{SetupOrigin, SetupRequest, WrittenSetup, write_setup};
-pub use self::gather::{ZooKeeperCluster, gather};
-pub use self::inspector::SetupInspector;
+pub use self::inspector::{FileInspector, SetupInspector};
 pub use self::platform::MigrationRemains;
 pub use self::remaining_steps::{RemainingSteps, check_remaining_steps};
 pub use self::remains::find_remains;
@@ -45,4 +44,4 @@ pub use self::replicas::{
     CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, derive_directory_id, known_topic_ids,
 };
 pub use self::summary::{CheckSummary, mention_accepted_risks, save_remedies, summarize_by_severity};
-pub use self::zookeeper::{ZooKeeperSource, ZooKeeperTarget, read_channel_security, unusable_file};
+pub use self::zookeeper::{ZooKeeperSource, read_channel_security, unusable_file};

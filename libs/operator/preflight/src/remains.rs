@@ -1,10 +1,10 @@
 //! The check after the point of no return: whether ZooKeeper and the old release can go.
 
+use controller_engine::cluster_check::list_znodes_outside_chroot;
 use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 
 use crate::CheckRequest;
-use crate::gather::list_znodes_outside_chroot;
 use crate::platform::{MigrationRemains, choose_platform};
 use crate::zookeeper_clients::add_connected_clients;
 

@@ -3,6 +3,7 @@
 //! reading shows it again.
 
 use checks::ClusterFacts;
+use controller_engine::cluster_check::read_image;
 use deployment::restart::disks::BrokerLogs;
 use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
@@ -12,7 +13,6 @@ use rollout::PARALLEL_MACHINES_MAX;
 
 use crate::ZooKeeperCluster;
 use crate::ZooKeeperTarget;
-use crate::gather::read_image;
 use crate::log_directories::{check_log_directories, compare_log_directories};
 use crate::platform::choose_platform;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checks::{BrokerFile, ClusterFacts, ControllerFacts, Finding, MigrationProcedure, check_all, group_findings};
+use controller_engine::cluster_check::read_image;
 use diagnostics::{Code, Severity};
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{BrokerConfig, Properties};
@@ -91,7 +92,7 @@ async fn a_partition_whose_state_is_written_late_is_no_problem() {
         tokio::time::sleep(Duration::from_millis(200)).await;
         cluster.server.foreign(vec![creation]).unwrap();
     };
-    let (read, ()) = tokio::join!(gather::read_image(&cluster.zookeeper, "cluster", &facts), slow_controller);
+    let (read, ()) = tokio::join!(read_image(&cluster.zookeeper, "cluster", &facts), slow_controller);
     let (image, problems) = read.unwrap();
     assert_eq!(problems, []);
     assert!(image.is_some());

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use controller_engine::cluster_check::ZooKeeperTarget;
 use controller_engine::inspect_cluster;
 use deployment::machine::ContainerTunnel;
 use deployment::setup::MigrationSetup;
@@ -12,7 +13,6 @@ use diagnostics::Failure;
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{ConfigError, Properties};
 use kafka_wire::client::ChannelSecurity;
-use zk_session::ZkConnector;
 use zk_session::config::{ConnectString, ZkSettings};
 
 /// Where a ZooKeeper is, and how to reach it.
@@ -24,25 +24,6 @@ pub struct ZooKeeperSource {
     pub config_file: Option<PathBuf>,
     /// The tunnel to ZooKeeper and the brokers, if they are reached through a container.
     pub tunnel: Option<ContainerTunnel>,
-}
-
-/// A ZooKeeper with its settings.
-pub struct ZooKeeperTarget {
-    /// How to reach it, and the other settings for it in Kafka's configuration.
-    pub settings: ZkSettings,
-    /// Opens sessions with it, within the chroot if there is one.
-    pub connector: Arc<dyn ZkConnector>,
-}
-
-impl ZooKeeperTarget {
-    /// The ZooKeeper of these settings. Nothing is opened yet.
-    ///
-    /// # Errors
-    /// This program can't use them, for example because they need TLS and it was built without it.
-    pub fn new(settings: ZkSettings) -> Result<Self, Failure> {
-        let connector = settings.client.connector()?;
-        Ok(Self { settings, connector })
-    }
 }
 
 impl ZooKeeperSource {

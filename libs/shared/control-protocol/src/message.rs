@@ -35,6 +35,10 @@ pub enum ControlRequest {
     TakeOver {
         /// How to take them over.
         order: TakeoverRequest,
+        /// Whether the sender has just checked the cluster and seen to the backup, as the stage `takeover` does. Otherwise
+        /// the controller does both.
+        #[serde(default)]
+        is_checked: bool,
     },
     /// A dry run of [`Self::TakeOver`]. It is a request of its own, because an older controller would ignore a new field, and
     /// take the brokers over.
@@ -122,6 +126,10 @@ pub enum ControlRequest {
     Finalize {
         /// What the operator accepts.
         accepted: AcceptedFindings,
+        /// Whether the sender has marked the log directories of every broker, so that none can start in ZooKeeper mode,
+        /// as the stage `finalize` does. Otherwise `DIRECTORIES_UNMARKED` must be accepted.
+        #[serde(default)]
+        is_locked_out: bool,
     },
     /// A dry run of [`Self::Finalize`].
     CheckFinalize {

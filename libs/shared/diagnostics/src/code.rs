@@ -239,6 +239,10 @@ codes! {
         "after a restart: a broker has not loaded its groups or transactions within ten minutes";
     ErrorFrequent = "ERROR_FREQUENT", Blocker,
         "after a restart: a broker keeps answering a request with an error, ten times as often as before";
+    DirectoriesUnmarked = "DIRECTORIES_UNMARKED", Blocker,
+        "before the finalization: a broker's log directories are not known to be marked, so its old file could start it in ZooKeeper mode, which would apply outdated retention settings to its messages. `migrate` marks them; accept this once you have done so yourself";
+    GateClosed = "GATE_CLOSED", Blocker,
+        "a program that embeds the controller does not allow this stage now, and says why";
     ReplicaOutOfSync = "REPLICA_OUT_OF_SYNC", Blocker,
         "only for a rollback: a broker's replicas are not in sync, so some partitions may pause while another broker restarts";
     BrokerLeftBehind = "BROKER_LEFT_BEHIND", Blocker,
@@ -331,7 +335,7 @@ codes! {
 impl Code {
     /// The findings that an operator may accept, because only the operator can know that they do no harm. Each has the
     /// placeholder for the `THING` in `CODE:THING`.
-    pub const ACCEPTABLE: [(Self, &'static str); 21] = [
+    pub const ACCEPTABLE: [(Self, &'static str); 22] = [
         (Self::PasswordInClear, "LISTENER"),
         (Self::AudienceUnverified, "BROKER"),
         (Self::NamedUsersOnly, "CLASS"),
@@ -350,6 +354,7 @@ impl Code {
         (Self::KafkaWillRefuse, "REQUEST.REASON"),
         (Self::CoordinatorLoading, "BROKER"),
         (Self::ErrorFrequent, "REQUEST.ERROR"),
+        (Self::DirectoriesUnmarked, "BROKER"),
         (Self::ReplicaOutOfSync, "BROKER"),
         (Self::BrokerLeftBehind, "BROKER"),
         (Self::BrokerNotAsked, "BROKER"),

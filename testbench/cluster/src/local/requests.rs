@@ -124,7 +124,7 @@ impl<'a> TestCluster<'a> {
 
     /// Orders a takeover or a trial, and does not wait for its end.
     pub fn spawn_takeover(&self, order: TakeoverRequest) -> PendingTakeover<'a> {
-        let request = ControlRequest::TakeOver { order };
+        let request = ControlRequest::TakeOver { order, is_checked: true };
         self.run.transcribe(format_args!("the leader gets {request:?}"));
         let answer = tokio::spawn(ask_when_elected(self.controllers.folder.clone(), request));
         PendingTakeover { run: self.run, answer }
@@ -132,13 +132,14 @@ impl<'a> TestCluster<'a> {
 
     /// Orders the takeover of all brokers.
     pub async fn order_takeover(&self) -> LeaderAnswer<TakeoverReport> {
-        self.ask(ControlRequest::TakeOver { order: TakeoverRequest::default() }).await
+        self.ask(ControlRequest::TakeOver { order: TakeoverRequest::default(), is_checked: true }).await
     }
 
     /// Orders a takeover for which this broker need not show that it works.
     pub async fn order_takeover_without(&self, broker: i32) -> LeaderAnswer<TakeoverReport> {
         self.ask(ControlRequest::TakeOver {
             order: TakeoverRequest { without: [NodeId(broker)].into(), ..TakeoverRequest::default() },
+            is_checked: true,
         })
         .await
     }
@@ -172,7 +173,7 @@ impl<'a> TestCluster<'a> {
 
     /// Orders the finalization.
     pub async fn order_finalization(&self) -> LeaderAnswer<FinalizeReport> {
-        self.ask(ControlRequest::Finalize { accepted: AcceptedFindings::default() }).await
+        self.ask(ControlRequest::Finalize { accepted: AcceptedFindings::default(), is_locked_out: true }).await
     }
 
     /// Orders the hand-over, and waits until all of our controllers have ended. None of Kafka's is started.

@@ -75,7 +75,7 @@ impl SimOperator {
         sleep(draw_seconds(&mut self.random, 3, 50)).await;
         if self.take_over().await && self.roll().await {
             while self
-                .ask("finalize", async |controller| controller.finalize(&Default::default()).await)
+                .ask("finalize", async |controller| controller.finalize_locked_out(&Default::default()).await)
                 .await
                 .is_none()
             {
@@ -173,7 +173,7 @@ impl SimOperator {
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
                 without: without.into_iter().map(NodeId).collect(),
             };
-            if self.ask("takeover", async |controller| controller.take_over(order).await).await.is_some() {
+            if self.ask("takeover", async |controller| controller.take_over_checked(order).await).await.is_some() {
                 self.cluster.lock().note("the takeover has succeeded");
                 return self.goal != OperatorGoal::Trial;
             }

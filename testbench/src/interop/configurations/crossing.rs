@@ -353,8 +353,11 @@ impl ControllerProcess {
     ) -> Result<(), Failure> {
         let answers = |status: &Value| status["process"].is_u64();
         wait_for_status(&self.data_dir, &mut self.child, "an answer", answers).await?;
-        ask_leader::<TakeoverReport>(&self.data_dir, &ControlRequest::TakeOver { order: TakeoverRequest::default() })
-            .await?;
+        ask_leader::<TakeoverReport>(
+            &self.data_dir,
+            &ControlRequest::TakeOver { order: TakeoverRequest::default(), is_checked: true },
+        )
+        .await?;
         if let Some(address) = &changed.clients {
             configure_clients(tools, address, file).await?;
         }

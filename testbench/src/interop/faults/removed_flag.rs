@@ -31,6 +31,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the line is added");
     cluster.controllers.set("num.partitions", "4")?;
+    // Without the operator's word for the marks, it would wait for that next.
+    cluster.controllers.set("zk2kraft.accept", "DIRECTORIES_UNMARKED:0")?;
     cluster.start_controllers().await?;
     let is_finalized = holds_within(DECIDED_WITHIN, async || cluster.read_status().await["finalized"] == true);
     run.check("it finalizes by itself", is_finalized.await, &cluster.read_status().await["migration_state"]);

@@ -35,7 +35,9 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     cluster.change_at_random(50, 3).await.unwrap();
 
     // Brokers have replicas, but none is registered in KRaft mode.
-    let refused = cluster.request::<FinalizeReport>(ControlRequest::Finalize { accepted: Default::default() }).await;
+    let refused = cluster
+        .request::<FinalizeReport>(ControlRequest::Finalize { accepted: Default::default(), is_locked_out: false })
+        .await;
     for id in &cluster.manifest.brokers {
         assert_blocked(&refused, &format!("broker {id} has "));
     }

@@ -121,6 +121,9 @@ const NOT_CAUSED: &[Code] = &[
     Code::KafkaWillRefuse,
     Code::CoordinatorLoading,
     Code::ErrorFrequent,
+    // They are not faults of a cluster. `safeguards` takes them through the library and the socket.
+    Code::DirectoriesUnmarked,
+    Code::GateClosed,
     // Their only entrance is `rollback`.
     Code::ReplicaOutOfSync,
     Code::BrokerLeftBehind,

@@ -8,5 +8,6 @@ mod interrupted;
 mod machines;
 mod old_cluster;
 mod roll;
+mod safeguards;
 mod settings;
 mod unfit_clusters;

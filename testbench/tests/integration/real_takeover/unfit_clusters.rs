@@ -327,7 +327,11 @@ impl<'a> ClusterUnderTest<'a> {
             }
         }
         let mut open = Vec::from_iter(open);
-        open.extend(report_open_call("take_over", controller.take_over(TakeoverRequest::default()).await, words));
+        open.extend(report_open_call(
+            "take_over_checked",
+            controller.take_over_checked(TakeoverRequest::default()).await,
+            words,
+        ));
         open.extend((read_epoch().await != before).then(|| "one of them: the controller role has moved".to_owned()));
         open
     }
@@ -337,7 +341,7 @@ impl<'a> ClusterUnderTest<'a> {
         controller: &Controller,
         (_, action, defects, words): BlockerRow,
     ) -> Vec<String> {
-        controller.take_over(TakeoverRequest::default()).await.unwrap();
+        controller.take_over_checked(TakeoverRequest::default()).await.unwrap();
         self.old.brokers.keep_up();
         let question = RollQuestion {
             among: [NodeId(1)].into(),

@@ -38,7 +38,7 @@ impl ControlHandler for Echo {
             | ControlRequest::BeforeRestart { .. } => Ok(json!({"state": "DUAL_WRITE"})),
             ControlRequest::Change { change } => Ok(json!(format!("{change:?}"))),
             ControlRequest::Random { count, .. } => Ok(json!(count)),
-            ControlRequest::Finalize { accepted } => Ok(json!(accepted.iter().next().is_some())),
+            ControlRequest::Finalize { accepted, .. } => Ok(json!(accepted.iter().next().is_some())),
             ControlRequest::AddVoter { id, .. } | ControlRequest::RemoveVoter { id } => Ok(json!(id)),
             ControlRequest::Rollback { .. }
             | ControlRequest::HandOver { .. }
@@ -244,7 +244,7 @@ fn requests_survive_the_way_and_errors_quote_no_secrets() {
         ControlRequest::Health,
         MetadataChange::DeleteTopic { name: "t".into() }.into(),
         ControlRequest::Random { count: 3, seed: u64::MAX },
-        ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap() },
+        ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap(), is_locked_out: false },
         ControlRequest::Verify { differences_max: 100, show_secrets: true },
     ] {
         let line = to_line(&request).unwrap();
@@ -289,7 +289,7 @@ async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_r
     for request in [
         ControlRequest::Status,
         ControlRequest::CheckFinalize { accepted: Default::default() },
-        ControlRequest::Finalize { accepted: Default::default() },
+        ControlRequest::Finalize { accepted: Default::default(), is_locked_out: false },
     ] {
         ask::<Value>(dir.path(), &request, |_| {}).await.unwrap();
     }

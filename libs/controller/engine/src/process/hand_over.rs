@@ -28,6 +28,7 @@ use super::Controller;
 use crate::control::ProgressReporter;
 use crate::quorum::wait_until_leading;
 use crate::rollback::{EndingError, ShutdownReason};
+use crate::stage_gates::GatedStage;
 
 /// How long reachable members may take to get the last entries before they are left behind.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
@@ -84,6 +85,12 @@ impl Controller {
             self.await_scrapes(reporter).await?;
         }
         wait_until_leading(&*self.log).await?;
+        let accepted = self.add_accepted(&accepted);
+        // Once it has begun the cluster has no active controller, so nothing must keep it from being finished.
+        if !matches!(self.log.seal(), Some(QuorumSeal::HandOverBegun | QuorumSeal::HandedOver)) {
+            let registered = self.log.image().cluster().brokers().map(|(id, _)| id).collect();
+            self.gates.check(GatedStage::HandOver, registered).await?;
+        }
 
         let image = self.log.image();
         let quorum = self.log.quorum();

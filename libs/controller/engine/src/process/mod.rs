@@ -2,6 +2,7 @@
 //! outside knows [`Controller`].
 
 mod audition;
+mod check;
 mod end;
 mod hand_over;
 mod metrics;
@@ -48,6 +49,7 @@ pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
 pub use self::rollback::roll_back_on_disk;
 pub use self::run::{RunOptions, RunningController};
 use crate::changes::ChangeRules;
+use crate::cluster_check::ClusterReader;
 use crate::compare::estimate_znode_count;
 use crate::end_conditions::EndConditions;
 use crate::monitoring::ScraperTracker;
@@ -131,6 +133,7 @@ pub struct Controller {
     writer: MetadataWriter,
     rules: ChangeRules,
     gates: crate::StageGates,
+    reader: ClusterReader,
     mirrors: mirrors::MirrorSet,
     /// The brokers' listeners at which clients find this controller as if it were a broker.
     relay_listeners: BTreeSet<String>,

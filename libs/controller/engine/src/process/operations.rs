@@ -22,6 +22,7 @@ use crate::change::MetadataChange;
 use crate::changes::{self};
 use crate::compare::{ComparisonDetail, ComparisonTarget, compare_during_dual_write};
 use crate::control::ProgressReporter;
+use crate::marks::{check_marks, with_all_marked};
 use crate::quorum::{explain_membership_failure, report_quorum, wait_until_active};
 use crate::report::refusal::reasons_of;
 
@@ -105,20 +106,38 @@ impl Controller {
     /// Accepting `BROKER_NOT_ASKED` skips a broker that does not answer. Accepting `BROKER_LEFT_BEHIND:*` finalizes
     /// although brokers in ZooKeeper mode will no longer get any metadata.
     ///
+    /// The log directories of every broker must have been marked, so that its old file can no longer start it. The
+    /// controller can't see that, so accept `DIRECTORIES_UNMARKED` for each broker once it is done. The refusal says how.
+    ///
     /// # Errors
     /// Blocked, with every reason; or it is unknown whether it happened. A finalization can't be undone.
     pub async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        let accepted = &self.add_accepted(accepted);
+        if let Err(unmarked) = check_marks(&self.log.image(), accepted) {
+            // Any other obstacle is reported first, because the marks are the last step: a rollback has to undo them.
+            let checked = self.check_finalize(accepted).await?;
+            return if checked.already { Ok(checked) } else { Err(unmarked) };
+        }
         self.check_clients(accepted).await?;
         // No rollback may begin between the check of the end conditions and the write.
         let _ledger = self.ledger.lock().await;
         self.finalize_with(accepted, false).await
     }
 
-    /// Checks everything that [`Self::finalize`] checks, but does not finalize.
+    /// [`Self::finalize`] for the stage that has just marked the log directories of every broker.
+    ///
+    /// # Errors
+    /// The others of [`Self::finalize`].
+    pub async fn finalize_locked_out(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.finalize(&with_all_marked(accepted)).await
+    }
+
+    /// Checks everything that [`Self::finalize`] checks except for the marks, and does not finalize.
     ///
     /// # Errors
     /// Blocked, with every reason.
     pub async fn check_finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        let accepted = &self.add_accepted(accepted);
         self.check_clients(accepted).await?;
         self.finalize_with(accepted, true).await
     }

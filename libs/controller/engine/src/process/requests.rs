@@ -22,7 +22,8 @@ impl ControlHandler for Controller {
         match request {
             ControlRequest::Status => to_value(self.read_status().await),
             ControlRequest::Health => to_value(self.health()),
-            ControlRequest::TakeOver { order } => to_value(self.take_over(order).await?),
+            ControlRequest::TakeOver { order, is_checked: false } => to_value(self.take_over(order).await?),
+            ControlRequest::TakeOver { order, is_checked: true } => to_value(self.take_over_checked(order).await?),
             ControlRequest::CheckTakeover { without } => to_value(self.check_takeover(&without).await?),
             ControlRequest::CheckFinalize { accepted } => to_value(self.check_finalize(&accepted).await?),
             ControlRequest::Roll(question) => to_value(self.assess_roll(&question).await?),
@@ -56,7 +57,10 @@ impl ControlHandler for Controller {
             }
             ControlRequest::AddVoter { id, address } => to_value(self.add_voter(id, &address).await?),
             ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(id).await?),
-            ControlRequest::Finalize { accepted } => to_value(self.finalize(&accepted).await?),
+            ControlRequest::Finalize { accepted, is_locked_out: false } => to_value(self.finalize(&accepted).await?),
+            ControlRequest::Finalize { accepted, is_locked_out: true } => {
+                to_value(self.finalize_locked_out(&accepted).await?)
+            }
             ControlRequest::HandOver { release, dry_run, accepted } => {
                 let options = control_protocol::HandOverOptions { dry_run, accepted };
                 to_value(self.hand_over_with_progress(release, options, reporter).await?)

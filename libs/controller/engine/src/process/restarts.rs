@@ -16,11 +16,13 @@ use metadata_core::id::NodeId;
 
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
+use migration::gate::LogPhase;
 use restart_control::roll::{PermitRequest, add_uncompared, check_request, check_retirement, report_roll_leaving_out};
 
 use super::{Controller, RollObservers};
 use crate::quorum::{wait_until_active, wait_until_leading};
 use crate::report::refusal::reasons_of;
+use crate::stage_gates::GatedStage;
 use crate::takeover_order::StoredOrder;
 
 impl Controller {
@@ -30,7 +32,17 @@ impl Controller {
     /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
     #[doc(hidden)]
     pub async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        self.assess_roll_among(question, None).await
+        let question = RollQuestion { accepted: self.add_accepted(&question.accepted), ..question.clone() };
+        let mut report = self.assess_roll_among(&question, None).await?;
+        // While a broker is away the next step is to start it, and no gate must be in the way of that.
+        let is_restart_next = question.direction == RollDirection::Forward
+            && !report.next_group.is_empty()
+            && report.list(RollPlace::is_away).is_empty();
+        if is_restart_next {
+            let closed = self.gates.find_closed(GatedStage::Restart, report.next_group.clone()).await;
+            report.cluster_obstacles.extend(list_obstacles(&closed));
+        }
+        Ok(report)
     }
 
     /// `present` has the brokers in `/brokers/ids` if the caller has just read them. Otherwise they are taken from the
@@ -117,16 +129,7 @@ impl Controller {
 
     /// What keeps brokers from starting in KRaft mode, an obstacle for each cause.
     pub(super) fn list_restart_blockers(&self) -> Vec<RollObstacle> {
-        let mut obstacles = Vec::new();
-        for group in group_findings(&self.find_restart_blockers()) {
-            obstacles.push(RollObstacle::StartBlocked(FindingSummary {
-                code: group.code,
-                subjects: group.describe_subjects(),
-                cause: group.cause.to_owned(),
-                remedy: group.remedy.to_owned(),
-            }));
-        }
-        obstacles
+        list_obstacles(&self.find_restart_blockers())
     }
 
     fn find_restart_blockers(&self) -> Vec<Finding> {
@@ -157,8 +160,8 @@ impl Controller {
     /// who asks again for the same brokers keeps the permit. It is valid for ten minutes, or for `valid_for` if that is less.
     ///
     /// # Errors
-    /// This controller does not lead, a rule in `roll/gate.rs` of the crate `restart-control` forbids the restart, or
-    /// another operator is restarting brokers.
+    /// This controller does not lead, a rule in `roll/gate.rs` of the crate `restart-control` forbids the restart, a gate
+    /// is closed, or another operator is restarting brokers.
     #[doc(hidden)]
     pub async fn allow_restart(
         &self,
@@ -169,6 +172,17 @@ impl Controller {
         let brokers = Vec::from_iter(question.among.iter().copied());
         let request = PermitRequest { holder: by, brokers: &brokers, direction: question.direction, valid_for };
         wait_until_active(&*self.log).await?;
+        let question = RollQuestion { accepted: self.add_accepted(&question.accepted), ..question };
+
+        // These two may take seconds, so they come before the lock, which a rollback needs, and before the assessment,
+        // which must be fresh.
+        let mut gates = Ok(());
+        if question.direction == RollDirection::Forward {
+            gates = self.gates.check(GatedStage::Restart, question.among.clone()).await;
+            if gates.is_ok() {
+                self.record_missing_baselines(&brokers).await?;
+            }
+        }
 
         let guard = self.ledger.lock().await;
         let ledger = self.ledger.read()?;
@@ -195,10 +209,25 @@ impl Controller {
         present?;
 
         let are_down = check_request(&roll, &request, &question)?;
+        if !are_down {
+            gates?;
+        }
         // First try the grant on the ledger as it was before the assessment. A permit that has ended since then must
         // still count, because the report may not show its restart yet.
         ledger.clone().grant(&request, are_down, &self.log.image())?;
         guard.update(|current| current.grant(&request, are_down, &self.log.image())).await
+    }
+
+    /// Inspects the running brokers for which the caller has skipped [`Self::prepare_restart`], or has asked an earlier
+    /// leader. Otherwise their listeners could not be compared after the restart.
+    async fn record_missing_baselines(&self, brokers: &[NodeId]) -> Result<(), Failure> {
+        let Some(RollObservers { restarts, .. }) = &self.observers else { return Ok(()) };
+        for id in brokers {
+            if restarts.lacks_baseline(&self.log.image(), *id) {
+                self.prepare_restart(*id).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Imports into the log what brokers have written to ZooKeeper, and then reads `/brokers/ids`; `None` once the
@@ -219,8 +248,28 @@ impl Controller {
 
     /// Grants a permit for a restart before the takeover. It only keeps other operators out, because the log does not know yet
     /// whether the cluster can spare the broker.
-    pub(super) async fn reserve_restart(&self, broker: NodeId, by: &str, valid_for: Duration) -> Result<(), Failure> {
+    ///
+    /// # Errors
+    /// This controller does not lead, the broker has been taken over, a gate is closed, or another operator is restarting
+    /// brokers.
+    pub async fn reserve_restart(&self, broker: NodeId, by: &str, valid_for: Duration) -> Result<(), Failure> {
         wait_until_active(&*self.log).await?;
+        // Otherwise `allow_restart` would take this permit for one of its own, and check nothing.
+        let image = self.log.image();
+        let is_copied = matches!(LogPhase::of(&image), LogPhase::Migration | LogPhase::PostMigration);
+        if is_copied && image.cluster().broker(broker).is_some() {
+            return Err(Failure::blocked(format!("broker {broker} can't be restarted without a check of the cluster"))
+                .why("the controllers have taken it over")
+                .next_by(OperatorAction::Migrate, "go on from there"));
+        }
+        // A broker that is down may always be started. While the brokers are unknown, it counts as running.
+        if self.gates.has_gate(GatedStage::Restart) {
+            let present = self.store.broker_ids().next_brokers().await;
+            if !present.is_ok_and(|present| !present.contains_key(&broker)) {
+                self.gates.check(GatedStage::Restart, [broker].into()).await?;
+            }
+        }
+
         let request = PermitRequest {
             holder: by,
             brokers: &[broker],
@@ -232,12 +281,20 @@ impl Controller {
         self.ledger.renew(by)
     }
 
-    pub(super) async fn renew_permits(&self, by: &str) -> Result<(), Failure> {
+    /// Keeps the permits of `by` from expiring.
+    ///
+    /// # Errors
+    /// This controller does not lead, or the permits can't be read.
+    pub async fn renew_permits(&self, by: &str) -> Result<(), Failure> {
         wait_until_active(&*self.log).await?;
         self.ledger.renew(by)
     }
 
-    pub(super) async fn return_permits(&self, by: &str) -> Result<(), Failure> {
+    /// Ends the permits of `by`.
+    ///
+    /// # Errors
+    /// This controller does not lead. If the quorum has not answered, they may have ended all the same.
+    pub async fn return_permits(&self, by: &str) -> Result<(), Failure> {
         wait_until_active(&*self.log).await?;
         self.ledger
             .lock()
@@ -281,4 +338,18 @@ impl Controller {
                 .next("run the same command again")
         })
     }
+}
+
+/// An obstacle for each cause among these blockers.
+fn list_obstacles(blockers: &[Finding]) -> Vec<RollObstacle> {
+    let mut obstacles = Vec::new();
+    for group in group_findings(blockers) {
+        obstacles.push(RollObstacle::StartBlocked(FindingSummary {
+            code: group.code,
+            subjects: group.describe_subjects(),
+            cause: group.cause.to_owned(),
+            remedy: group.remedy.to_owned(),
+        }));
+    }
+    obstacles
 }

@@ -12,9 +12,8 @@ use control_protocol::{ControlRequest, StatusReport, ask};
 use data_directory::data_dir::DataDir;
 use data_directory::hand_over::HandOverRecord;
 use data_directory::on_disk::LogOnDisk;
-use diagnostics::{Failure, counted, run_blocking};
+use diagnostics::{AcceptedFindings, Failure, counted, run_blocking};
 use futures::future::BoxFuture;
-use kafka_config::ConfigError;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
@@ -22,7 +21,7 @@ use tokio::time::timeout;
 
 use super::monitoring_server::MonitoringServer;
 use super::{Controller, check_not_ended};
-use crate::configure::describe_controller;
+use crate::configure::{describe_controller, explain_unusable_file};
 use crate::control::ControlServer;
 use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
@@ -56,6 +55,11 @@ pub struct RunOptions {
     pub hooks: WriteHooks,
     /// The program's conditions for each stage.
     pub gates: StageGates,
+    /// What is accepted in addition to the file's `zk2kraft.accept`: see [`Controller::accepted`].
+    pub accepted: AcceptedFindings,
+    /// Whether a controller without relays checks the cluster and saves a backup before it takes over by itself. It does
+    /// by default. Turn it off only if the stages of the migration do both, with acceptances that the controller lacks.
+    pub checks_automatic_takeover: bool,
     /// The name of the file in failures.
     file: Option<PathBuf>,
     notes: NoteReceiver,
@@ -74,6 +78,8 @@ impl From<ControllerConfig> for RunOptions {
             interceptor: None,
             hooks: WriteHooks::default(),
             gates: StageGates::default(),
+            accepted: AcceptedFindings::default(),
+            checks_automatic_takeover: true,
             file: None,
             notes: Box::new(|note| tracing::info!("{note}")),
             cancellation: Box::pin(std::future::pending()),
@@ -102,16 +108,6 @@ impl RunOptions {
     pub fn with_cancellation(self, cancellation: impl Future<Output = ()> + Send + 'static) -> Self {
         Self { cancellation: Box::pin(cancellation), ..self }
     }
-}
-
-fn explain_unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
-    let name = match file {
-        Some(file) => file.display().to_string(),
-        None => "the controller's file".to_owned(),
-    };
-    Failure::usage(format!("{name} can't be used"))
-        .because(error)
-        .next("correct the file; docs/reference/cli/controller.md describes its keys")
 }
 
 /// A [`Controller`] that answers at its control socket, and serves metrics if its file says so. It has all methods of the controller.
@@ -196,6 +192,8 @@ impl Controller {
             interceptor,
             hooks,
             gates,
+            accepted,
+            checks_automatic_takeover,
             file,
             notes,
             cancellation,
@@ -209,6 +207,8 @@ impl Controller {
             interceptor,
             hooks,
             gates,
+            accepted: options.accepted.iter().chain(accepted.iter()).cloned().collect(),
+            checks_automatic_takeover,
             ..options
         };
         let controllers = describe_controller(&config).map_err(unusable)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
-use checks::{CheckOccasion, ClusterFacts, FactSource, check_part, refuse};
+use checks::{CheckOccasion, ClusterFacts, ControllerRoleHolder, FactSource, check_part, refuse};
 use control_protocol::{TakeoverReport, TakeoverRequest, describe_kept_topics, explain_store_error};
 use diagnostics::{Failure, OperatorAction, describe_error_chain};
 use kafka_config::BrokerRelease;
@@ -12,11 +12,14 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use migration::{DriverState, MigrationStatus};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
+use crate::cluster_check::read_migration_traces;
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
+use crate::stage_gates::GatedStage;
 use crate::takeover::deletions::find_stuck_deletions;
 use crate::takeover::one_restart::refuse_needless_takeover;
 use crate::takeover::{TakeoverOutcome, proof};
@@ -56,16 +59,35 @@ impl Controller {
     /// every live broker has shown that it works with this controller. In a trial it returns only after the controller
     /// role has been given back.
     ///
+    /// Before its first write it applies [`Self::check`], and saves a backup with [`Self::save_backup`]. Two blockers
+    /// don't count: the absence of a broker that the order leaves out, and `TOO_FEW_REPLICAS` in a cluster of one broker.
+    ///
+    /// If it is cancelled before the order is in the log, nothing happens. Afterwards the takeover goes on.
+    ///
     /// # Errors
     /// - This controller does not lead.
+    /// - A gate is closed, the cluster has a blocker, or the backup can't be saved. Nothing was written.
     /// - The takeover has been kept waiting for a minute. The failure lists every reason, and nothing happens until the
     ///   next `takeover`.
     /// - A broker has not shown in time that it works with this controller. Then the controller role is given back to
     ///   the brokers, and this controller exits.
     pub async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
-        wait_until_active(&*self.log).await?;
-        let Some(outcome_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
-        self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
+        self.admit_takeover().await?;
+        if !self.has_takeover_begun().await? {
+            // The gates are asked again later. Here they only spare ZooKeeper a reading that would be in vain.
+            self.wait_for_assessment().await;
+            self.check_takeover_gates(&order.without).await?;
+            self.reader.prepare_takeover(&order.without, &self.data_dir.path).await?;
+        }
+        self.take_over_checked(order).await
+    }
+
+    /// [`Self::take_over`] without the check of the cluster and the backup, for the stage that has just seen to both.
+    ///
+    /// # Errors
+    /// The others of [`Self::take_over`].
+    pub async fn take_over_checked(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
+        let outcome_sender = self.admit_takeover().await?;
         let mut outcome = outcome_sender.subscribe();
 
         match self.log.image().zk_migration_state() {
@@ -77,15 +99,15 @@ impl Controller {
             _ => {}
         }
 
-        // Wait until the brokers are known. The order records their oldest release, and a controller that has just
-        // started has not seen them yet.
-        drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|status| status.assessment.is_some())).await);
+        // The order records the brokers' oldest release.
+        self.wait_for_assessment().await;
 
         let mut standing = self.build_stored_order(order.clone());
         // These checks are skipped if a takeover is already under way, because it must run to its end.
         if self.is_proved() {
             standing.old_release = self.check_settings_for_takeover().await?;
             self.check_deletions().await?;
+            self.check_takeover_gates(&order.without).await?;
         }
 
         let is_trial = order.trial_seconds.is_some();
@@ -134,12 +156,47 @@ impl Controller {
         Ok(self.add_marked_topics(report).await)
     }
 
-    /// Checks everything that [`Self::take_over`] checks before its first write if it leaves out the brokers in `without`, and
+    /// Checks that this controller may be ordered to take over. Returns where the outcome will be published.
+    async fn admit_takeover(&self) -> Result<&watch::Sender<Option<TakeoverOutcome>>, Failure> {
+        wait_until_active(&*self.log).await?;
+        let Some(outcome_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
+        self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
+        Ok(outcome_sender)
+    }
+
+    /// Waits until the brokers are known, which a controller that has just started has not seen yet.
+    async fn wait_for_assessment(&self) {
+        drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|status| status.assessment.is_some())).await);
+    }
+
+    /// Whether a takeover is under way or done. Then nothing must delay it, because the brokers may have no controller.
+    async fn has_takeover_begun(&self) -> Result<bool, Failure> {
+        let state = self.log.image().zk_migration_state();
+        if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
+            return Ok(true);
+        }
+        // A claim can succeed although its answer is lost, and its order withdrawn.
+        let traces = read_migration_traces(self.connector.as_ref()).await?;
+        if !matches!(traces.role, Some(ControllerRoleHolder::KRaft(_))) {
+            return Ok(false);
+        }
+        Ok(self.rollback_context.has_claimed_zookeeper().await == Ok(true))
+    }
+
+    async fn check_takeover_gates(&self, without: &BTreeSet<NodeId>) -> Result<(), Failure> {
+        if !self.gates.has_gate(GatedStage::Takeover) || self.has_takeover_begun().await? {
+            return Ok(());
+        }
+        let brokers = self.watch().borrow().brokers.keys().copied().filter(|id| !without.contains(id)).collect();
+        self.gates.check(GatedStage::Takeover, brokers).await
+    }
+
+    /// Checks everything that [`Self::take_over_checked`] checks before its first write if it leaves out the brokers in `without`, and
     /// takes nothing over.
     ///
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
-    pub(crate) async fn check_takeover(&self, without: &BTreeSet<NodeId>) -> Result<TakeoverReport, Failure> {
+    pub async fn check_takeover(&self, without: &BTreeSet<NodeId>) -> Result<TakeoverReport, Failure> {
         wait_until_active(&*self.log).await?;
         if self.takeover.is_none() {
             return Err(refuse_needless_takeover(self.rules.serves));
@@ -173,6 +230,7 @@ impl Controller {
             return Err(add_absence_advice(refused(list_claim_obstacles(&current, without)), &current));
         }
         self.check_deletions().await?;
+        self.check_takeover_gates(without).await?;
 
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
         let listeners = status

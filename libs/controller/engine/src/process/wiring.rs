@@ -26,6 +26,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::{Controller, RollObservers};
 use crate::changes::ChangeRules;
+use crate::cluster_check::ClusterReader;
 use crate::end_conditions::EndConditions;
 use crate::monitoring::ScraperTracker;
 use crate::options::{BrokerServiceOptions, ControllerOptions};
@@ -37,6 +38,7 @@ use crate::report::tool_requests::ToolRequests;
 use crate::rollback::{RollbackContext, follow_seal};
 use crate::settings::SettingsCheck;
 use crate::startup::access_lists::AccessListCheck;
+use crate::startup::automatic_takeover::AutomaticTakeover;
 use crate::startup::claim::CheckedStore;
 use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret};
 use crate::startup::start::{gather_start_facts, refuse_start};
@@ -124,8 +126,13 @@ impl ControllerBuilder {
         } else {
             None
         };
-        let end_conditions =
-            Arc::new(EndConditions::new(Arc::clone(&self.log), Arc::clone(&store), Arc::clone(&self.ledger), brokers));
+        let end_conditions = Arc::new(EndConditions::new(
+            Arc::clone(&self.log),
+            Arc::clone(&store),
+            Arc::clone(&self.ledger),
+            brokers,
+            &self.options,
+        ));
 
         let (builder, deliveries) = self.assemble_migration(&store, &measured, &end_conditions, secret_check);
         let built = builder.build_with(|ports| match &self.options.interceptor {
@@ -181,6 +188,7 @@ impl ControllerBuilder {
                 .flat_map(|relays| relays.listeners.keys().cloned())
                 .collect(),
             gates: self.options.gates.clone(),
+            reader: ClusterReader::of_options(&self.options, self.data_dir.node_id),
             mirrors: Default::default(),
             takeover,
             rollback_context,
@@ -277,7 +285,9 @@ impl ControllerBuilder {
         } else {
             None
         };
-        let checked = Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists });
+        let automatic =
+            if self.takes_over() { None } else { Some(AutomaticTakeover::new(&self.options, &self.data_dir)) };
+        let checked = Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists, automatic });
 
         let builder = MigrationBuilder::new(self.migration_options(), log(), checked, Arc::<ZkStore>::clone(store))
             .voters(self.log.controllers())

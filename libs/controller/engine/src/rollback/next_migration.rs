@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use data_directory::data_dir::DirectoryHold;
+use data_directory::data_dir::{BACKUPS_DIR, DirectoryHold};
 use data_directory::rollback_seal::{ROLLBACK_FILE, RollbackSeal};
 use diagnostics::Failure;
 use metadata_core::id::DirectoryId;
@@ -40,7 +40,7 @@ pub(crate) fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
 
     let names = fs::read_dir(data_dir).map_err(failed)?.map(|entry| Ok(entry?.file_name()));
     let names = names.collect::<io::Result<Vec<_>>>().map_err(failed)?;
-    let skipped_names = [FOLDER, LOCK, ROLLBACK_FILE];
+    let skipped_names = [FOLDER, BACKUPS_DIR, LOCK, ROLLBACK_FILE];
     let moved = names.iter().filter(|name| !skipped_names.iter().any(|skipped| *name == skipped));
     // The seal goes last, because no controller starts here while it exists.
     for name in moved.map(AsRef::as_ref).chain([Path::new(ROLLBACK_FILE)]) {

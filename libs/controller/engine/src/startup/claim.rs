@@ -10,6 +10,7 @@ use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership}
 use metadata_core::store::{ClaimGrant, ClaimSurvey, MetadataStore, RecordSink, StoreCapability, StoreWriter};
 
 use crate::startup::access_lists::AccessListCheck;
+use crate::startup::automatic_takeover::AutomaticTakeover;
 use crate::startup::secret::DeferredSecretCheck;
 
 /// A store that is claimed only after these checks.
@@ -17,6 +18,8 @@ pub(crate) struct CheckedStore {
     pub(crate) inner: Arc<dyn MetadataStore>,
     pub(crate) secret: Option<DeferredSecretCheck>,
     pub(crate) lists: Option<AccessListCheck>,
+    /// `None` if the controller waits for an order to take over.
+    pub(crate) automatic: Option<AutomaticTakeover>,
 }
 
 impl CheckedStore {
@@ -46,6 +49,9 @@ impl MetadataStore for CheckedStore {
     }
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> StoreResult<Position> {
+        if let Some(automatic) = &self.automatic {
+            automatic.prepare_rehearsal().await?;
+        }
         self.inner.load(sink).await
     }
 
@@ -56,6 +62,9 @@ impl MetadataStore for CheckedStore {
     async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> StoreResult<ClaimSurvey> {
         self.check_secret().await?;
         let survey = self.inner.survey(leadership, expected).await?;
+        if let Some(automatic) = &self.automatic {
+            automatic.note_survey(&survey);
+        }
         self.check_lists(leadership, &survey).await?;
         Ok(survey)
     }
@@ -65,6 +74,9 @@ impl MetadataStore for CheckedStore {
         if self.lists.as_ref().is_some_and(AccessListCheck::is_due) {
             let survey = self.inner.survey(leadership, expected).await?;
             self.check_lists(leadership, &survey).await?;
+        }
+        if let Some(automatic) = &self.automatic {
+            automatic.prepare_claim().await?;
         }
         self.inner.claim(leadership, expected).await
     }

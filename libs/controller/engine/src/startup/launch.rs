@@ -1,7 +1,7 @@
 //! Applies the rules of [`CheckOccasion::Launch`] before a controller starts, both in `zk2kraft` and in any program that
 //! embeds a controller. Nothing is written.
 
-use checks::{CheckOccasion, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part, refuse};
+use checks::{CheckOccasion, ClusterFacts, FactSource, check, check_part, refuse};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -19,14 +19,7 @@ const NOT_STARTED: &str = "the controller was not started";
 
 /// The facts that follow from the options of controller `id` alone, without its log or ZooKeeper.
 fn facts_from_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
-    let mut controllers = match &options.brokers {
-        Some(brokers) => brokers.facts.clone(),
-        None => ControllerFacts {
-            procedure: MigrationProcedure::Unserved { is_accepted: options.unserved_brokers },
-            ..ControllerFacts::default()
-        },
-    };
-    controllers.ids.insert(id);
+    let controllers = options.describe_controller(id);
     ClusterFacts { controllers, gathered: [FactSource::ControllerFile].into(), ..ClusterFacts::default() }
 }
 

@@ -2,6 +2,7 @@
 //! harm.
 
 pub(crate) mod access_lists;
+pub(crate) mod automatic_takeover;
 pub(crate) mod claim;
 pub(crate) mod inspection;
 pub(crate) mod launch;

@@ -310,6 +310,13 @@ impl RestartTracker {
         }
     }
 
+    /// Whether a broker runs in ZooKeeper mode, and [`Self::record_baseline`] has not looked at it yet.
+    pub fn lacks_baseline(&self, image: &MetadataImage, id: NodeId) -> bool {
+        let is_to_restart =
+            image.cluster().broker(id).is_some_and(|broker| broker.is_migrating_zk_broker && !broker.fenced);
+        is_to_restart && !self.lock_listener_baselines().contains_key(&id)
+    }
+
     /// Looks at a broker that may be restarted next, and remembers its listeners and its end offsets. A
     /// broker that does not run can't be asked. `controller` is the controller's configuration.
     pub async fn record_baseline(

@@ -60,9 +60,12 @@ pub const ADMIN_USERS: &str = "zk2kraft.admin.users";
 pub const BROKER_USERS: &str = "zk2kraft.broker.users";
 /// Set to `true` to accept that only [`ADMIN_USERS`] and [`BROKER_USERS`] are served.
 pub const NAMED_USERS_ONLY: &str = "zk2kraft.named.users.only";
+/// The findings that the controllers accept in every request, written as for `--accept`: `CODE:THING,..`.
+pub const ACCEPT: &str = "zk2kraft.accept";
 
 /// All of our keys, except for the families that consist of a prefix and a name, such as `zk2kraft.relay.*`.
-pub(crate) const OURS: [&str; 17] = [
+pub(crate) const OURS: [&str; 18] = [
+    ACCEPT,
     ADMIN_USERS,
     BROKER_USERS,
     NAMED_USERS_ONLY,

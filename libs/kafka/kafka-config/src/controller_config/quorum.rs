@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use diagnostics::{AcceptedFindings, InvalidAcceptance};
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::{invalid, keys, parse};
@@ -63,6 +64,8 @@ pub struct QuorumConfig {
     pub deleted_topics_share: Option<f64>,
     /// A copy of any broker's file, for the settings that running brokers hide.
     pub broker_file: Option<PathBuf>,
+    /// The findings that the operator has accepted in the file.
+    pub accepted: AcceptedFindings,
 }
 
 impl Default for QuorumConfig {
@@ -82,6 +85,7 @@ impl Default for QuorumConfig {
             broker_protocol_version: None,
             deleted_topics_share: None,
             broker_file: None,
+            accepted: AcceptedFindings::default(),
         }
     }
 }
@@ -116,6 +120,7 @@ impl QuorumConfig {
             broker_protocol_version: parse(&properties, keys::BROKER_PROTOCOL_VERSION, str::parse)?,
             deleted_topics_share: parse(&properties, keys::DELETED_TOPICS_SHARE, parse_share)?,
             broker_file: properties.get_resolved(keys::BROKER_FILE)?.map(PathBuf::from),
+            accepted: parse(&properties, keys::ACCEPT, parse_acceptances)?.unwrap_or_default(),
             written,
             properties,
         };
@@ -277,6 +282,11 @@ fn parse_first_version(text: &str) -> Result<MetadataVersion, ConfigError> {
         )));
     }
     Ok(version)
+}
+
+/// Blanks may follow the commas, as in Kafka's lists.
+fn parse_acceptances(text: &str) -> Result<AcceptedFindings, InvalidAcceptance> {
+    text.split_terminator(',').map(|acceptance| acceptance.trim().parse()).collect()
 }
 
 fn parse_share(text: &str) -> Result<f64, &'static str> {

@@ -35,11 +35,19 @@ fn a_controller_listens_where_the_others_look_for_it_unless_the_file_says_otherw
 }
 
 #[test]
+fn findings_are_accepted_in_a_list() {
+    let config = read(&["zk2kraft.accept=TOO_FEW_REPLICAS:a*, BROKER_NOT_ASKED:2"]).unwrap();
+    assert_eq!(config.quorum.accepted, "TOO_FEW_REPLICAS:a*,BROKER_NOT_ASKED:2".parse().unwrap());
+}
+
+#[test]
 fn a_file_that_cannot_work_is_refused_by_its_key() {
     for (lines, key, advice) in [
         (&["broker.id=1"][..], "broker.id", "a broker's file"),
         (&["process.roles=broker,controller"], "process.roles", "controller"),
         (&["node.id="], "node.id", "3000"),
+        (&["zk2kraft.accept=TOPIC_CONFIG_REFUSED:a"], "zk2kraft.accept", "can't be accepted"),
+        (&["zk2kraft.accept=TOO_FEW_REPLICAS"], "zk2kraft.accept", "TOO_FEW_REPLICAS:TOPIC"),
         (&["node.id=-1"], "node.id", "at least 0"),
         (&["log.dirs=/a,/b"], "log.dirs", "one directory"),
         (&["listeners=PLAINTEXT://a:1"], "listeners", "neither the controllers' listener CONTROLLER"),

@@ -1,4 +1,5 @@
-//! Implements [`rollout`]'s trait for the active controller, by sending it requests.
+//! Implements [`rollout`]'s trait for the active controller, by sending it requests. Only the stages use it, so the
+//! controller need not repeat their check and backup, or ask for their marks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +25,7 @@ impl ActiveController for ControllerClient {
     }
 
     async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
-        self.send_takeover_request(&ControlRequest::TakeOver { order }).await
+        self.send_takeover_request(&ControlRequest::TakeOver { order, is_checked: true }).await
     }
 
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
@@ -79,7 +80,7 @@ impl ActiveController for ControllerClient {
     }
 
     async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
-        self.ask(&ControlRequest::Finalize { accepted: accepted.clone() }).await
+        self.ask(&ControlRequest::Finalize { accepted: accepted.clone(), is_locked_out: true }).await
     }
 
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {

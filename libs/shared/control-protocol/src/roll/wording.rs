@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use diagnostics::Code;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::message_code::MessageCode;
 
@@ -16,6 +17,7 @@ impl RollObstacle {
             }
             Self::RestartUnseen(id) => vec![MessageCode::RestartUnseen.about(id)],
             Self::RegistrationRefused { broker, code, .. } => vec![code.about(broker)],
+            Self::StartBlocked(FindingSummary { code: code @ Code::GateClosed, .. }) => vec![code.name().to_owned()],
             _ => Vec::new(),
         }
     }

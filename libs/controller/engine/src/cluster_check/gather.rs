@@ -5,13 +5,8 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{
-    BrokerFile, ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationProcedure,
-};
+use checks::{ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationProcedure};
 use control_protocol::explain_store_error;
-use controller_engine::{
-    ClusterSummary, check_topic_config, find_stuck_deletions, gather_start_facts, inspect_cluster,
-};
 use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use futures::future::join_all;
@@ -24,7 +19,7 @@ use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::store::MetadataStore as _;
-use store_zk::access_lists::read_all_lists;
+use store_zk::access_lists::{PARTITIONS_READ_MAX, read_all_lists};
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -35,9 +30,11 @@ use znodes::import::{ImportError, ImportProblem};
 use znodes::znode::path;
 use znodes::znode::topic::TopicZnode;
 
-use crate::ZooKeeperTarget;
-use crate::activity::read_migration_traces;
-use crate::log_directories::compare_log_directories;
+use super::{ZooKeeperTarget, read_migration_traces};
+use crate::startup::inspection::{ClusterSummary, inspect_cluster};
+use crate::startup::start::gather_start_facts;
+use crate::takeover::deletions::find_stuck_deletions;
+use crate::zookeeper_store::check_topic_config;
 
 /// A cluster in ZooKeeper mode.
 #[derive(Debug, Clone)]
@@ -46,6 +43,13 @@ pub struct ZooKeeperCluster {
     pub summary: ClusterSummary,
     /// What the rules need to know.
     pub facts: ClusterFacts,
+}
+
+impl ZooKeeperCluster {
+    /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
+    pub fn is_large(&self) -> bool {
+        self.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)
+    }
 }
 
 /// How long to wait for a connection to a listener.
@@ -65,14 +69,13 @@ fn explain_read_error(error: Error) -> Failure {
     explain_store_error(error).while_doing("can't read ZooKeeper's metadata").next(step)
 }
 
-/// Gathers the facts for all rules. `security` is for the connections to brokers.
+/// Gathers the metadata, the other znodes and the brokers' settings. `security` is for the connections to brokers.
 ///
 /// # Errors
 /// There is no ZooKeeper, no cluster in it, or it refuses a read.
 pub async fn gather(
     zookeeper: &ZooKeeperTarget,
     controllers: &ControllerFacts,
-    files: Vec<BrokerFile>,
     security: &ChannelSecurity,
 ) -> Result<ZooKeeperCluster, Failure> {
     let ZooKeeperCluster { summary, mut facts } = gather_from_brokers(zookeeper, controllers, security).await?;
@@ -85,11 +88,9 @@ pub async fn gather(
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.unreachable = find_unreachable(registrations, security).await;
     if let Some(image) = &facts.image {
-        facts.log_directories = compare_log_directories(image, &summary.cluster_id, &files);
         let maps = registrations.keys().filter_map(|id| Some((*id, needed_at_start(image, *id).remove(PROTOCOL_MAP)?)));
         facts.brokers.dynamic_protocol_maps = maps.collect();
     }
-    facts.brokers.files = files;
     Ok(ZooKeeperCluster { summary, facts })
 }
 
@@ -101,7 +102,7 @@ async fn read_access_lists(zookeeper: &ZooKeeperTarget) -> Result<AccessLists, F
 ///
 /// # Errors
 /// As [`gather`].
-pub(crate) async fn gather_from_brokers(
+pub async fn gather_from_brokers(
     zookeeper: &ZooKeeperTarget,
     controllers: &ControllerFacts,
     security: &ChannelSecurity,
@@ -126,38 +127,6 @@ pub(crate) async fn gather_from_brokers(
     }
     facts.gathered.insert(FactSource::Settings);
     Ok(ZooKeeperCluster { summary, facts })
-}
-
-/// The dynamic configs of all brokers as ZooKeeper has them, with passwords still encrypted.
-///
-/// # Errors
-/// As [`gather`], or one of these znodes is not JSON.
-pub(crate) async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<Vec<(String, String)>, Failure> {
-    #[derive(Default, serde::Deserialize)]
-    struct ConfigContent {
-        config: BTreeMap<String, String>,
-    }
-    let explain_error = |error| {
-        Failure::failed("the brokers' dynamic configs can't be read").why(format!("{error}")).next(CHECK_CREDENTIALS)
-    };
-
-    // This is only called for its errors, which explain a wrong address, chroot or login.
-    inspect_cluster(zookeeper.connector.as_ref()).await?;
-
-    let session = zookeeper.connector.connect().await?;
-    let mut all = Vec::new();
-    for name in session.get_children(path::BROKER_CONFIGS).await.map_err(explain_error)?.names {
-        let path = path::broker_config(&name);
-        let data = session.get_data(&path).await.map_err(explain_error)?.data;
-        let znode = if data.is_empty() { Ok(ConfigContent::default()) } else { serde_json::from_slice(&data) };
-        all.extend(
-            znode.map_err(|_| Failure::failed(format!("{path} can't be read")).next("run `zk2kraft check`"))?.config,
-        );
-    }
-    if let Err(error) = session.close().await {
-        tracing::debug!("can't close the ZooKeeper session: {error}");
-    }
-    Ok(all)
 }
 
 /// Asks a broker for its settings, at the listener that the controllers will use. If none is `chosen` yet, it tries
@@ -200,7 +169,10 @@ fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFact
 }
 
 /// Reads the metadata again. Returns its image, or else the znodes that can't be copied.
-pub(crate) async fn read_image(
+///
+/// # Errors
+/// As [`gather`].
+pub async fn read_image(
     zookeeper: &ZooKeeperTarget,
     cluster_id: &str,
     facts: &ClusterFacts,
@@ -326,7 +298,10 @@ async fn list_children<const N: usize>(
 }
 
 /// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
-pub(crate) async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
+///
+/// # Errors
+/// ZooKeeper can't be reached.
+pub async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
     let mut client = zookeeper.settings.client.clone();
     let chroot = zookeeper.settings.client.connect.chroot();
     if chroot.is_empty() {

@@ -17,7 +17,7 @@ use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::image::ListenerEndpoint;
 use tokio::time::{Instant, sleep_until};
 
-use crate::broker_query::{ask_at_any_listener, limit_time};
+use super::broker_query::{ask_at_any_listener, limit_time};
 
 /// The minimum time between the two readings if a transaction looks old. Producers may set old timestamps themselves,
 /// as Kafka Streams does, and then only a moving offset shows that their transactions do end.
@@ -27,7 +27,7 @@ const READINGS_APART: Duration = Duration::from_secs(10);
 type OpenTransactions = BTreeMap<PartitionName, i64>;
 
 /// What the partitions' leaders have reported in the first reading.
-pub(crate) struct FirstReading {
+pub(super) struct FirstReading {
     ended_at: Instant,
     leaders: Vec<(NodeId, Result<LeaderReading, ChannelError>)>,
 }
@@ -43,11 +43,9 @@ struct LeaderReading {
 impl FirstReading {
     /// Takes the first reading. Brokers whose settings could not be read are skipped, because there is already a
     /// finding for them.
-    pub(crate) async fn take(facts: &ClusterFacts, security: &ChannelSecurity) -> Self {
+    pub(super) async fn take(facts: &ClusterFacts, security: &ChannelSecurity) -> Self {
         let reading = list_partitions_by_leader(facts).into_iter().map(async |(id, partitions)| {
-            let answer =
-                ask_at_any_listener(facts, id, async |endpoint| read_leader(endpoint, security, &partitions).await)
-                    .await;
+            let answer = ask_at_any_listener(facts, id, |endpoint| read_leader(endpoint, security, &partitions)).await;
             (id, answer)
         });
         let leaders = join_all(reading).await;
@@ -55,7 +53,7 @@ impl FirstReading {
     }
 
     /// Takes the second reading. It asks nothing if no transaction was open.
-    pub(crate) async fn confirm(self, security: &ChannelSecurity) -> TransactionFacts {
+    pub(super) async fn confirm(self, security: &ChannelSecurity) -> TransactionFacts {
         let not_before = self.ended_at + READINGS_APART;
         let reading = self.leaders.into_iter().map(async |(id, first)| match first {
             Ok(first) => (id, find_stuck(&first, security, not_before).await, first.unread_topics),
@@ -89,18 +87,18 @@ fn list_partitions_by_leader(facts: &ClusterFacts) -> BTreeMap<NodeId, Partition
 }
 
 async fn read_leader(
-    endpoint: &ListenerEndpoint,
+    endpoint: ListenerEndpoint,
     security: &ChannelSecurity,
     partitions: &PartitionsByTopic,
 ) -> Result<LeaderReading, ChannelError> {
-    let mut broker = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
+    let mut broker = BrokerConnection::open(&endpoint, security, NodeId::NONE).await?;
     // The high watermarks are read first, so that a message that arrives in between does not look like an open
     // transaction.
     let high_watermarks = list_offsets(&mut broker, partitions, OffsetKind::HighWatermark).await?;
     let last_stable = list_offsets(&mut broker, partitions, OffsetKind::LastStable).await?;
 
     let mut reading = LeaderReading {
-        endpoint: endpoint.clone(),
+        endpoint,
         read_at: SystemTime::now(),
         open: OpenTransactions::new(),
         unread_topics: BTreeSet::new(),

@@ -13,14 +13,14 @@ use tokio::time::timeout;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns the first answer, or the reason why the last listener gave none.
-pub(crate) async fn ask_at_any_listener<T>(
+pub(super) async fn ask_at_any_listener<T, F: Future<Output = Result<T, ChannelError>>>(
     facts: &ClusterFacts,
     id: NodeId,
-    ask: impl AsyncFn(&ListenerEndpoint) -> Result<T, ChannelError>,
+    ask: impl Fn(ListenerEndpoint) -> F,
 ) -> Result<T, ChannelError> {
     let mut reason = ChannelError::transient("none of its listeners can be reached");
     for endpoint in list_endpoints(facts, id) {
-        match limit_time(ask(&endpoint)).await {
+        match limit_time(ask(endpoint)).await {
             Ok(answer) => return Ok(answer),
             Err(error) => reason = error,
         }
@@ -28,7 +28,7 @@ pub(crate) async fn ask_at_any_listener<T>(
     Err(reason)
 }
 
-pub(crate) async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
+pub(super) async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
     let describe_timeout = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
     timeout(ANSWERED_WITHIN, asking).await.map_err(describe_timeout)?
 }
