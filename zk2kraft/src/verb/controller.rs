@@ -84,6 +84,8 @@ pub(crate) async fn run(
         options.unserved_brokers = args.unserved_brokers;
         options.overrule_zk_governed = args.overrule_zk_governed;
         options.accepts_loss = args.despite_loss;
+        // `migrate` has checked the cluster and saved a backup, with acceptances that the controller's file lacks.
+        options.checks_automatic_takeover = false;
         options.interceptor = interceptor.clone();
         let config = options.config.clone();
         let controller = Controller::run(attach_terminal(options, &interrupt, shell)).await?;
