@@ -10,6 +10,7 @@ use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use broker_service::settings::ServingSettings;
 use checks::{ControllerFacts, MigrationProcedure};
 use data_directory::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
+use diagnostics::{Failure, FailureCode};
 use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
@@ -36,11 +37,7 @@ impl ControllerOptions {
     /// The key, and why its value, or the file that it names, can't be used.
     pub fn from_config(config: &ControllerConfig) -> Result<Self, ConfigError> {
         let quorum = &config.quorum;
-        let read = |file: &Path| {
-            std::fs::read_to_string(file)
-                .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
-        };
-        let mut settings = ZkSettings::of_controller(&quorum.properties, &read)?;
+        let mut settings = read_zookeeper_settings(quorum)?;
         let mut brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
         let connector = if settings.names_zookeeper() { settings.client.connector()? } else { Arc::new(NoZooKeeper) };
         // Relays are for brokers in ZooKeeper mode.
@@ -58,9 +55,31 @@ impl ControllerOptions {
             successor: brokers.as_ref().map(|_| SuccessorConfig::of(config)).transpose()?,
             brokers,
             serving: ServingSettings::of(&quorum.properties)?,
+            accepted: quorum.accepted.clone(),
             ..Self::new(connector, settings)
         })
     }
+}
+
+/// The settings for ZooKeeper, with the credentials in the files that they name.
+pub(crate) fn read_zookeeper_settings(quorum: &QuorumConfig) -> Result<ZkSettings, ConfigError> {
+    let read = |file: &Path| {
+        std::fs::read_to_string(file)
+            .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
+    };
+    ZkSettings::of_controller(&quorum.properties, &read)
+}
+
+/// The failure for a controller's file that can't be used.
+pub fn explain_unusable_file(file: Option<&Path>, error: ConfigError) -> Failure {
+    let name = match file {
+        Some(file) => file.display().to_string(),
+        None => "the controller's file".to_owned(),
+    };
+    Failure::usage(format!("{name} can't be used"))
+        .classify(FailureCode::ConfigInvalid)
+        .because_of(error)
+        .next("correct the file; docs/reference/cli/controller.md describes its keys")
 }
 
 fn unusable(reason: impl Display) -> ConfigError {

@@ -2,6 +2,7 @@
 //! outside knows [`Controller`].
 
 mod audition;
+mod check;
 mod end;
 mod hand_over;
 mod host;
@@ -54,6 +55,7 @@ pub use self::rollback::roll_back_on_disk;
 pub use self::run::RunOptions;
 pub use self::running::RunningController;
 use crate::changes::ChangeRules;
+use crate::cluster_check::ClusterReader;
 use crate::compare::estimate_znode_count;
 use crate::end_conditions::EndConditions;
 use crate::monitoring::ScraperTracker;
@@ -162,6 +164,7 @@ pub struct Controller {
     writer: MetadataWriter,
     rules: ChangeRules,
     gates: crate::StageGates,
+    reader: ClusterReader,
     mirrors: mirrors::MirrorSet,
     /// The brokers' listeners at which clients find this controller as if it were a broker.
     relay_listeners: BTreeSet<String>,

@@ -11,10 +11,9 @@ use checks::{CheckOccasion, ClusterFacts, FactSource, MigrationProcedure, check,
 use control_protocol::{ControlRequest, StatusReport, ask};
 use data_directory::data_dir::{DataDir, in_use_failure};
 use data_directory::on_disk::LogOnDisk;
-use diagnostics::{Failure, FailureCode, counted, run_blocking};
+use diagnostics::{AcceptedFindings, Failure, FailureCode, counted, run_blocking};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use kafka_config::ConfigError;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
@@ -24,7 +23,7 @@ use zk_session::ZkConnector;
 use super::host::host;
 use super::monitoring_server::MonitoringServer;
 use super::{Controller, RunningController, check_not_ended, choose_bind_code};
-use crate::configure::describe_controller;
+use crate::configure::{describe_controller, explain_unusable_file};
 use crate::control::ControlServer;
 use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
@@ -64,8 +63,13 @@ pub struct RunOptions {
     pub hooks: WriteHooks,
     /// The program's conditions for each stage.
     pub gates: StageGates,
+    /// What is accepted in addition to the file's `zk2kraft.accept`: see [`Controller::accepted`].
+    pub accepted: AcceptedFindings,
+    /// Whether a controller without relays checks the cluster and saves a backup before it takes over by itself. It does
+    /// by default. Turn it off only if the stages of the migration do both, with acceptances that the controller lacks.
+    pub checks_automatic_takeover: bool,
     /// The name of the file in failures.
-    file: Option<PathBuf>,
+    pub file: Option<PathBuf>,
     notes: NoteReceiver,
     shutdown: Option<BoxFuture<'static, ()>>,
 }
@@ -99,6 +103,8 @@ impl From<ControllerConfig> for RunOptions {
             connector: None,
             hooks: WriteHooks::default(),
             gates: StageGates::default(),
+            accepted: AcceptedFindings::default(),
+            checks_automatic_takeover: true,
             file: None,
             notes: Box::new(|note| tracing::info!("{note}")),
             shutdown: None,
@@ -130,16 +136,6 @@ impl RunOptions {
     }
 }
 
-fn explain_unusable_file(file: Option<&Path>, error: ConfigError) -> Failure {
-    let name = match file {
-        Some(file) => file.display().to_string(),
-        None => "the controller's file".to_owned(),
-    };
-    Failure::usage(format!("{name} can't be used"))
-        .classify(FailureCode::ConfigInvalid)
-        .because_of(error)
-        .next("correct the file; docs/reference/cli/controller.md describes its keys")
-}
 
 impl Controller {
     /// Starts the controller that a [`ControllerConfig`] or [`RunOptions`] describe, on threads of its own. Must be called within a
@@ -186,6 +182,8 @@ pub(super) async fn start(run: RunOptions, stop: impl Future<Output = ()>) -> Re
         connector,
         hooks,
         gates,
+        accepted,
+        checks_automatic_takeover,
         file,
         notes,
         shutdown: _,
@@ -200,6 +198,8 @@ pub(super) async fn start(run: RunOptions, stop: impl Future<Output = ()>) -> Re
         connector: connector.unwrap_or(options.connector),
         hooks,
         gates,
+        accepted: options.accepted.iter().chain(accepted.iter()).cloned().collect(),
+        checks_automatic_takeover,
         ..options
     };
     let controllers = describe_controller(&config).map_err(unusable)?;

@@ -1,4 +1,5 @@
-//! Implements [`rollout`]'s trait for the active controller, by sending it requests.
+//! Implements [`rollout`]'s trait for the active controller, by sending it requests. Only the stages use it, so the
+//! controller need not repeat their check and backup, or ask for their marks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -33,7 +34,7 @@ impl<C: ControlChannel> ActiveController for C {
     }
 
     async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
-        self.send(&ControlRequest::TakeOver { order }).await
+        self.send(&ControlRequest::TakeOver { order, is_checked: true }).await
     }
 
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
@@ -88,7 +89,7 @@ impl<C: ControlChannel> ActiveController for C {
     }
 
     async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
-        self.send(&ControlRequest::Finalize { accepted: accepted.clone() }).await
+        self.send(&ControlRequest::Finalize { accepted: accepted.clone(), is_locked_out: true }).await
     }
 
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
