@@ -6,6 +6,7 @@
 //! - [`store`]: the port [`store::MetadataStore`]; [`log`]: the port [`log::MetadataLog`]; [`leadership`]: the proof
 //!   that writing requires; [`brokers`], [`controllers`], [`projection`]: the ports to broker ids, to the voters'
 //!   announcements, and to a projection's content.
+//! - [`hooks`]: the placement and the policies that a program adds to a controller.
 //! - [`rollback`]: the ports of a rollback.
 //! - [`error`]: one error type for all ports. It tells whether a failed write happened.
 //! - `contract` (feature `contract`): the suite that any store can run, with the in-memory store and its deliberately
@@ -49,6 +50,7 @@ pub mod controllers;
 pub mod error;
 #[doc(hidden)]
 pub mod foreign_text;
+pub mod hooks;
 pub mod id;
 pub mod image;
 pub mod leadership;

@@ -2,8 +2,8 @@
 //! algorithm.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
+use crate::hooks::UsableBroker;
 use crate::id::{NodeId, PartitionId, TopicId};
 use crate::image::MetadataImage;
 
@@ -23,21 +23,14 @@ pub enum PlacementError {
     AllFenced,
 }
 
-/// A broker that can get replicas.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct PlacementCandidate {
-    id: NodeId,
-    rack: Option<Arc<str>>,
-}
-
 /// Places replicas on brokers: leaders evenly, followers in other racks than their leader as far as possible, and
 /// fenced brokers only if there are not enough others, and never first.
 #[derive(Debug, Clone)]
 pub struct ReplicaPlacer {
     /// The live brokers; neighbours are in different racks.
-    ring: Vec<PlacementCandidate>,
+    ring: Vec<UsableBroker>,
     /// The fenced brokers.
-    fenced: Vec<PlacementCandidate>,
+    fenced: Vec<UsableBroker>,
     /// Every registered broker, even one that shuts down.
     all: Vec<NodeId>,
     /// How many different racks the live brokers are in.
@@ -45,37 +38,30 @@ pub struct ReplicaPlacer {
 }
 
 impl ReplicaPlacer {
-    /// Uses the brokers of this image. A broker gets no new replicas during its controlled shutdown. Once it is fenced
-    /// it can get them again, as in Kafka (`BrokerHeartbeatManager`), because topics with a replica on every broker
-    /// could otherwise not be created while a broker restarts.
+    /// Uses the brokers of this image that [`UsableBroker::list`] returns.
     pub fn from_image(image: &MetadataImage) -> Self {
-        let mut ring = Vec::new();
-        let mut fenced = Vec::new();
-        for (id, broker) in image.cluster().brokers() {
-            if broker.fenced {
-                fenced.push(id);
-            } else if !broker.in_controlled_shutdown {
-                ring.push(id);
-            }
-        }
-        Self::of(image, &ring, &fenced)
+        Self::from_brokers(&UsableBroker::list(image)).with_all_brokers(image)
     }
 
     /// For an image that may be out of date: `live` are the brokers that run, and its other brokers count as fenced.
     pub fn from_live_brokers(image: &MetadataImage, live: &[NodeId]) -> Self {
-        let others: Vec<_> = image.cluster().brokers().map(|(id, _)| id).filter(|id| !live.contains(id)).collect();
-        Self::of(image, live, &others)
+        let others = image.cluster().brokers().map(|(id, _)| id).filter(|id| !live.contains(id));
+        let usable = |id| {
+            let rack = image.cluster().broker(id).and_then(|broker| broker.rack.as_deref());
+            UsableBroker::new(id, rack).with_fenced(!live.contains(&id))
+        };
+        let brokers: Vec<_> = live.iter().copied().chain(others).map(usable).collect();
+        Self::from_brokers(&brokers).with_all_brokers(image)
     }
 
-    fn of(image: &MetadataImage, live: &[NodeId], fenced: &[NodeId]) -> Self {
-        let candidate = |&id| PlacementCandidate {
-            id,
-            rack: image.cluster().broker(id).and_then(|broker| broker.rack.as_deref()).map(Into::into),
-        };
-        let ring: Vec<_> = live.iter().map(candidate).collect();
-        let fenced = fenced.iter().map(candidate).collect();
-        let racks = ring.iter().map(|candidate| &candidate.rack).collect::<BTreeSet<_>>().len();
-        Self { ring: interleave_racks(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
+    pub(crate) fn from_brokers(brokers: &[UsableBroker]) -> Self {
+        let (fenced, live): (Vec<_>, Vec<_>) = brokers.iter().cloned().partition(UsableBroker::is_fenced);
+        let racks = live.iter().map(UsableBroker::rack).collect::<BTreeSet<_>>().len();
+        Self { ring: interleave_racks(&live), fenced, all: brokers.iter().map(UsableBroker::id).collect(), racks }
+    }
+
+    fn with_all_brokers(self, image: &MetadataImage) -> Self {
+        Self { all: image.cluster().brokers().map(|(id, _)| id).collect(), ..self }
     }
 
     /// The replicas of one partition, all different, its preferred leader first. `start` differs by topic, so that the
@@ -85,12 +71,7 @@ impl ReplicaPlacer {
     /// There are not enough brokers, or all are fenced.
     pub fn place(&self, partition: PartitionId, start: usize, replicas: usize) -> Result<Vec<NodeId>, PlacementError> {
         let live_count = self.ring.len();
-        if replicas > live_count + self.fenced.len() {
-            return Err(PlacementError::TooFewBrokers { replicas, brokers: live_count + self.fenced.len() });
-        }
-        if live_count == 0 {
-            return Err(PlacementError::AllFenced);
-        }
+        check_broker_counts(replicas, live_count, self.fenced.len())?;
 
         let number = usize::try_from(partition.0).unwrap_or_default();
         let first = start.wrapping_add(number) % live_count;
@@ -99,31 +80,31 @@ impl ReplicaPlacer {
         // distance is constant, so that followers are spread evenly too.
         let shift =
             if live_count > 1 { (start / live_count).wrapping_add(number / live_count) % (live_count - 1) } else { 0 };
-        let mut rest: VecDeque<&PlacementCandidate> =
+        let mut rest: VecDeque<&UsableBroker> =
             (1..live_count).filter_map(|step| self.ring.get((first + step) % live_count)).collect();
         if !rest.is_empty() {
             rest.rotate_left(shift % rest.len());
         }
 
-        let mut chosen: Vec<&PlacementCandidate> = self.ring.get(first).into_iter().collect();
-        let mut used_racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|candidate| &candidate.rack).collect();
+        let mut chosen: Vec<&UsableBroker> = self.ring.get(first).into_iter().collect();
+        let mut used_racks: BTreeSet<Option<&str>> = chosen.iter().map(|candidate| candidate.rack()).collect();
         while chosen.len() < replicas {
             let in_unused_rack = rest
                 .iter()
-                .position(|candidate| used_racks.len() < self.racks && !used_racks.contains(&candidate.rack));
+                .position(|candidate| used_racks.len() < self.racks && !used_racks.contains(&candidate.rack()));
             // Prefer a live broker in an unused rack, then any live broker, and only then a fenced one.
             let next = rest.remove(in_unused_rack.unwrap_or(0));
             let Some(candidate) = next.or_else(|| self.fenced.get(chosen.len().saturating_sub(live_count))) else {
                 break;
             };
-            used_racks.insert(&candidate.rack);
+            used_racks.insert(candidate.rack());
             if used_racks.len() >= self.racks {
                 // Every rack was used once, so the next round begins.
                 used_racks.clear();
             }
             chosen.push(candidate);
         }
-        Ok(chosen.into_iter().map(|candidate| candidate.id).collect())
+        Ok(chosen.into_iter().map(UsableBroker::id).collect())
     }
 
     /// Like [`Self::place`], but for a topic that can no longer be refused. Missing replicas are never added later, so
@@ -137,6 +118,20 @@ impl ReplicaPlacer {
     }
 }
 
+/// Checks that a partition with this many replicas can be placed on this many live and fenced brokers.
+///
+/// # Errors
+/// There are not enough brokers, or all are fenced.
+pub fn check_broker_counts(replicas: usize, live: usize, fenced: usize) -> Result<(), PlacementError> {
+    if replicas > live + fenced {
+        return Err(PlacementError::TooFewBrokers { replicas, brokers: live + fenced });
+    }
+    if live == 0 {
+        return Err(PlacementError::AllFenced);
+    }
+    Ok(())
+}
+
 /// Where a topic's first partition is placed: any number that differs between topics, but stays the same for each.
 pub fn start_index(topic_id: TopicId) -> usize {
     let (_, least) = topic_id.0.as_u64_pair();
@@ -144,11 +139,11 @@ pub fn start_index(topic_id: TopicId) -> usize {
 }
 
 /// The same brokers, alternating between racks.
-fn interleave_racks(brokers: Vec<PlacementCandidate>) -> Vec<PlacementCandidate> {
+fn interleave_racks(brokers: &[UsableBroker]) -> Vec<UsableBroker> {
     let count = brokers.len();
-    let mut racks: BTreeMap<Option<Arc<str>>, VecDeque<PlacementCandidate>> = BTreeMap::new();
+    let mut racks: BTreeMap<Option<&str>, VecDeque<UsableBroker>> = BTreeMap::new();
     for candidate in brokers {
-        racks.entry(candidate.rack.clone()).or_default().push_back(candidate);
+        racks.entry(candidate.rack()).or_default().push_back(candidate.clone());
     }
     let mut ring = Vec::with_capacity(count);
     while ring.len() < count {

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -135,6 +136,12 @@ impl PartialEq for QuotaValue {
 
 impl Eq for QuotaValue {}
 
+impl Hash for QuotaValue {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.to_bits().hash(state);
+    }
+}
+
 /// The quotas of one entity, by key.
 pub type QuotaEntries = BTreeMap<Arc<str>, QuotaValue>;
 
@@ -205,7 +212,7 @@ pub struct ResourcePattern {
 }
 
 /// One access control entry.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessControlEntry {
     /// The resources that it applies to.
     pub pattern: ResourcePattern,
@@ -383,7 +390,7 @@ impl AclsImage {
 }
 
 /// A delegation token (KIP-48). Its HMAC is stored nowhere: servers derive it from the id and their secret key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DelegationToken {
     /// The owner, for example `User:alice`.
     pub owner: Arc<str>,
@@ -400,7 +407,7 @@ pub struct DelegationToken {
 }
 
 impl DelegationToken {
-    pub(super) fn from_record(record: &DelegationTokenRecord) -> Self {
+    pub(crate) fn from_record(record: &DelegationTokenRecord) -> Self {
         Self {
             owner: record.owner.as_str().into(),
             requester: record.requester.as_str().into(),
