@@ -3,6 +3,7 @@
 //! - [`Migration`] runs it, and [`MigrationHandle`] shows its [`MigrationStatus`], pauses it, or finalizes it.
 //! - [`store`] has all that it takes to write a store, and [`log`] all that it takes to write a log.
 //! - [`gate`] holds changes back while the store lags; [`finalization`] and [`rollback`] are the two ways to end.
+//! - [`feed`] follows the committed changes of a log.
 //! - [`propagate`] plans the requests to brokers in ZooKeeper mode.
 //!
 //! This crate depends on no particular store or log. It re-exports the crates whose types its signatures name, so it is the only
@@ -43,6 +44,7 @@ pub mod copy;
 pub mod driver;
 pub mod dual_write;
 mod failure;
+pub mod feed;
 pub mod finalization;
 mod first_configs;
 mod fixed_voters;
