@@ -13,6 +13,7 @@
 //! - [`serve`]: the response to each request; the brokers' sessions; leader elections when brokers come and go.
 //! - [`settings`]: the relevant settings of Kafka's configuration files.
 //! - [`mod@write`]: the only way to append to the log. Administrative changes wait there while ZooKeeper is far behind.
+//! - [`hooks`]: the placement and the policies of a program that embeds the controller.
 //! - [`channel`]: the requests to brokers in ZooKeeper mode, with a queue and a connection for each.
 //! - [`proof`]: whether such a broker works with this controller, according to its own behaviour.
 //!

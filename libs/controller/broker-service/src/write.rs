@@ -1,13 +1,15 @@
 //! The way into the log: every change is decided on the newest image and appended to it; if the log has grown in the
-//! meantime, it is decided again.
+//! meantime, it is decided again. Every decision is reviewed here, by the controller's own rules and by the hooks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use decisions::review::DecisionReview;
 use decisions::{ControllerResult, versioned};
 use futures::future::BoxFuture;
 use kafka_common::{ApiError, KafkaError};
+use kafka_wire::server::RequestCaller;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::MetadataImage;
@@ -17,6 +19,8 @@ use metadata_core::store::TransactionPart;
 use migration::gate::{Gate, GateError, WriteClass};
 use migration::{LeaderAuthority, MigrationHandle, MigrationStatus};
 use tokio::sync::{Mutex, watch};
+
+use crate::hooks::{WriteHooks, WriteReview};
 
 /// How often a write is decided again because the log has grown in the meantime.
 const ATTEMPTS_MAX: u32 = 50;
@@ -42,6 +46,26 @@ pub struct WriteLocks {
     pub deletions_paused: watch::Sender<bool>,
     /// The number of unclean elections that were written: each may have lost messages.
     pub unclean_elections: Arc<AtomicU64>,
+}
+
+/// What a writer has to know about a write, apart from its decision.
+#[derive(Debug, Clone, Copy)]
+pub struct WriteRequest<'a> {
+    /// Decides whether it has to wait at the gate.
+    pub class: WriteClass,
+    /// How long it may wait there, at most [`GATE_WAIT_MAX`].
+    pub wait_max: Duration,
+    /// The client that asks for it; `None` for the controller itself.
+    pub caller: Option<&'a RequestCaller>,
+    /// Whether it is only decided and reviewed, and not written.
+    pub validate_only: bool,
+}
+
+impl<'a> WriteRequest<'a> {
+    /// A write of this class that may wait for [`GATE_WAIT_MAX`].
+    pub fn new(class: WriteClass, caller: Option<&'a RequestCaller>) -> Self {
+        Self { class, wait_max: GATE_WAIT_MAX, caller, validate_only: false }
+    }
 }
 
 /// A decision that was written, if anything had to be.
@@ -71,9 +95,9 @@ pub enum MetadataWriteError {
     /// The gate did not let the write through.
     #[error(transparent)]
     HeldBack(GateError),
-    /// The decision itself failed, with this error.
+    /// The decision itself failed, or its records were refused as a whole.
     #[error("{0}")]
-    Undecided(KafkaError),
+    Undecided(ApiError),
     /// The log did not accept the records, or only the first ones if they need several appends, or the outcome is
     /// unknown.
     #[error(transparent)]
@@ -92,7 +116,7 @@ impl From<MetadataWriteError> for KafkaError {
             MetadataWriteError::HeldBack(error) => {
                 Self::of_code(error.kafka_error_code()).unwrap_or(Self::NotController)
             }
-            MetadataWriteError::Undecided(error) => error,
+            MetadataWriteError::Undecided(refusal) => refusal.error,
             MetadataWriteError::Log(error) => match error.kind() {
                 ErrorKind::Invalid | ErrorKind::Unsupported => Self::UnknownServerError,
                 _ => Self::NotController,
@@ -122,12 +146,14 @@ pub struct MetadataWriter {
     locks: WriteLocks,
     migration: Option<AttachedMigration>,
     commit_watermark: Option<WatermarkCommit>,
+    /// `None` if there are none.
+    hooks: Option<WriteHooks>,
 }
 
 impl MetadataWriter {
     /// A writer to `log`, behind `gate`. The locks serialize it with other writers.
     pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, locks: WriteLocks) -> Self {
-        Self { log, gate, locks, migration: None, commit_watermark: None }
+        Self { log, gate, locks, migration: None, commit_watermark: None, hooks: None }
     }
 
     /// Coordinates changes of settings with brokers in ZooKeeper mode, which may change settings in ZooKeeper as well.
@@ -151,8 +177,15 @@ impl MetadataWriter {
 
     /// Lets `hooks` take part in the decisions.
     #[must_use]
-    pub fn with_hooks(self, _hooks: crate::hooks::WriteHooks) -> Self {
-        self
+    pub fn with_hooks(self, hooks: WriteHooks) -> Self {
+        Self { hooks: if hooks.is_empty() { None } else { Some(hooks) }, ..self }
+    }
+
+    /// A writer for the controller's own duties, which no hook may prevent. For example, a policy that demands three
+    /// replicas would otherwise veto the topics that prove a takeover.
+    #[must_use]
+    pub fn without_hooks(&self) -> Self {
+        Self { hooks: None, ..self.clone() }
     }
 
     fn migration_handle(&self) -> Option<&MigrationHandle> {
@@ -227,36 +260,6 @@ impl MetadataWriter {
         }
     }
 
-    /// Checks that no broker in ZooKeeper mode may still serve a deleted topic of this name. Every write is checked
-    /// anyway, but a decision that calls this itself can give the client the reason.
-    ///
-    /// # Errors
-    /// TOPIC_ALREADY_EXISTS if a broker may still serve it. REQUEST_TIMED_OUT if that is not known yet, because clients
-    /// retry after a timeout, whereas many treat TOPIC_ALREADY_EXISTS as success.
-    pub fn check_topic_name(&self, name: &str, image: &MetadataImage) -> Result<(), ApiError> {
-        let Some(migration) = self.migration_handle() else { return Ok(()) };
-        migration.deleted_topics().check_name(name, image).map_err(|error| {
-            let code = if error.is_name_taken() { KafkaError::TopicAlreadyExists } else { KafkaError::RequestTimedOut };
-            ApiError::new(code, format!("topic {name} can't be created: {error}"))
-        })
-    }
-
-    /// Applies the rules of [`DeletedTopics`](migration::propagate::DeletedTopics) to a decision.
-    fn apply_deleted_topic_rules<A>(
-        &self,
-        mut decided: ControllerResult<A>,
-        image: &MetadataImage,
-    ) -> Result<ControllerResult<A>, KafkaError> {
-        let Some(migration) = self.migration_handle() else { return Ok(decided) };
-        for record in &decided.records {
-            if let MetadataRecord::Topic(topic) = record {
-                self.check_topic_name(&topic.name, image).map_err(|refused| refused.error)?;
-            }
-        }
-        migration.deleted_topics().raise_leader_epochs(&mut decided.records, image);
-        Ok(decided)
-    }
-
     /// Decides on the newest image, writes the result, and returns once it is committed. `decide` may be called again,
     /// if another writer was faster. A refusal, or a result without records, is returned only once the quorum has
     /// confirmed that this controller still leads.
@@ -268,7 +271,9 @@ impl MetadataWriter {
     /// - REQUEST_TIMED_OUT: the write waited too long at the gate.
     /// - UNKNOWN_SERVER_ERROR: the log refuses the records. If they need several appends, the first ones may be in the
     ///   log.
-    /// - The errors of [`Self::check_topic_name`], if the records create a topic.
+    /// - TOPIC_ALREADY_EXISTS or REQUEST_TIMED_OUT: the records create a topic, and a broker in ZooKeeper mode may still
+    ///   serve a deleted one of that name.
+    /// - POLICY_VIOLATION or UNKNOWN_SERVER_ERROR: a policy has vetoed one of the changes, or has failed.
     pub async fn write<A>(
         &self,
         class: WriteClass,
@@ -287,46 +292,69 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
-        Ok(self.write_for_client(class, wait_max, decide).await?.answer)
+        let request = WriteRequest { wait_max, ..WriteRequest::new(class, None) };
+        Ok(self.write_for_client(request, |image, _| decide(image)).await?.answer)
     }
 
     /// [`Self::try_write`] with the error that a client gets.
     pub(crate) async fn write_for_client<A>(
         &self,
-        class: WriteClass,
-        wait_max: Duration,
-        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+        request: WriteRequest<'_>,
+        decide: impl Fn(&MetadataImage, &dyn DecisionReview) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, KafkaError> {
-        self.try_write(class, wait_max, decide).await.map_err(report_write_error)
+        self.try_write(request, decide).await.map_err(report_write_error)
     }
 
-    /// [`Self::write`] for the controller's own periodic duties. No client waits for them, so a decision without
-    /// records needs no confirmation from the quorum.
+    /// [`Self::write`] for the controller's own periodic duties. No hook is asked about them. No client waits for them
+    /// either, so a decision without records needs no confirmation from the quorum.
     pub(crate) async fn write_unprompted<A>(
         &self,
         class: WriteClass,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         let leadership = self.check_leads().await?;
-        Ok(self.decide_and_append(leadership, class, GATE_WAIT_MAX, decide).await.map_err(report_write_error)?.answer)
+        let writing =
+            self.review_and_append(leadership, WriteRequest::new(class, None), None, |image, _| decide(image));
+        Ok(writing.await.map_err(report_write_error)?.answer)
     }
 
-    /// [`Self::write_within`] for callers that need the position, or the exact reason for a failure.
+    /// [`Self::write`] for a request with several items, and for callers that need the position or the exact reason for a
+    /// failure.
+    ///
+    /// `decide` should show the records of each item to the review, so that a refused item fails alone. If it does not, a
+    /// refusal fails the whole write.
     ///
     /// # Errors
     /// See [`MetadataWriteError`].
     pub async fn try_write<A>(
         &self,
-        class: WriteClass,
-        wait_max: Duration,
-        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+        request: WriteRequest<'_>,
+        decide: impl Fn(&MetadataImage, &dyn DecisionReview) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, MetadataWriteError> {
         let leadership = self.check_leadership().await?;
-        let written = self.decide_and_append(leadership, class, wait_max, decide).await;
+        let hooks = if is_essential(request.class) { None } else { self.hooks.as_ref() };
+        let written = self.review_and_append(leadership, request, hooks, decide).await;
         if matches!(written, Ok(CommittedWrite { records: 0, .. }) | Err(MetadataWriteError::Undecided(_))) {
             self.confirm_leadership(leadership).await?;
         }
         written
+    }
+
+    /// Asks the policies about records that they will not see when they are written, because their class is essential.
+    ///
+    /// # Errors
+    /// A policy has vetoed them, or has failed.
+    pub(crate) async fn ask_policies(
+        &self,
+        caller: Option<&RequestCaller>,
+        image: &MetadataImage,
+        records: &[MetadataRecord],
+    ) -> Result<(), ApiError> {
+        let decide =
+            |_: &MetadataImage, _: &dyn DecisionReview| Ok(ControllerResult { records: records.to_vec(), answer: () });
+        let review = WriteReview::new(self.hooks.as_ref(), caller, None);
+        review.consult(image, &decide).await;
+        review.decide(image, &decide)?.map(drop).ok_or_else(|| KafkaError::UnknownServerError.into())
     }
 
     /// Asks the quorum to confirm that this controller still leads in the epoch of `leadership`. An append confirms
@@ -344,18 +372,16 @@ impl MetadataWriter {
         }
     }
 
-    async fn decide_and_append<A>(
+    /// Decides until the hooks have approved exactly what is appended. They are asked while no lock is held, so the image
+    /// may change meanwhile, and with it the decision.
+    async fn review_and_append<A>(
         &self,
         leadership: LeaderAndEpoch,
-        class: WriteClass,
-        wait_max: Duration,
-        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+        request: WriteRequest<'_>,
+        hooks: Option<&WriteHooks>,
+        decide: impl Fn(&MetadataImage, &dyn DecisionReview) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, MetadataWriteError> {
-        let decide = |image: &MetadataImage| {
-            decide(image)
-                .and_then(|decided| self.apply_deleted_topic_rules(decided, image))
-                .map_err(MetadataWriteError::Undecided)
-        };
+        let WriteRequest { class, wait_max, caller, validate_only } = request;
         tokio::select! {
             biased;
             () = async {
@@ -365,6 +391,34 @@ impl MetadataWriter {
             () = self.wait_until_deposed(leadership) => return Err(MetadataWriteError::NotLeading),
         }
 
+        let review = WriteReview::new(hooks, caller, self.migration_handle().map(MigrationHandle::deleted_topics));
+        let reviewed = |image: &MetadataImage| {
+            let decided = review.decide(image, &decide).map_err(MetadataWriteError::Undecided)?;
+            let Some(ControllerResult { records, answer }) = decided else { return Ok(ControllerResult::answer(None)) };
+            Ok(ControllerResult { records: if validate_only { Vec::new() } else { records }, answer: Some(answer) })
+        };
+        for _ in 0..ATTEMPTS_MAX {
+            if review.has_hooks() {
+                // Hooks are not asked about a write that the gate refuses, as it does before the copy.
+                self.gate.try_pass(class).map_err(MetadataWriteError::HeldBack)?;
+                review.consult(&self.log.image(), &decide).await;
+            }
+            let CommittedWrite { answer, records, end } =
+                self.decide_and_append(leadership, class, wait_max, &reviewed).await?;
+            if let Some(answer) = answer {
+                return Ok(CommittedWrite { answer, records, end });
+            }
+        }
+        Err(MetadataWriteError::TooManyConflicts)
+    }
+
+    async fn decide_and_append<A>(
+        &self,
+        leadership: LeaderAndEpoch,
+        class: WriteClass,
+        wait_max: Duration,
+        decide: &impl Fn(&MetadataImage) -> Result<ControllerResult<A>, MetadataWriteError>,
+    ) -> Result<CommittedWrite<A>, MetadataWriteError> {
         let via_migration = if class == WriteClass::Settings { self.migration_for_settings() } else { None };
         if self.gate.try_pass(class).map_err(MetadataWriteError::HeldBack)?.is_none() {
             if via_migration.is_none() {
@@ -386,7 +440,7 @@ impl MetadataWriter {
         // Settings that brokers may change too are written to ZooKeeper first.
         if let Some(migration) = via_migration {
             let changed = async {
-                let written = self.change_settings(migration, &decide).await?;
+                let written = self.change_settings(migration, decide).await?;
                 let end_offset = written.as_ref().map(|written| written.end.end_offset);
                 if let Some(end_offset) = end_offset
                     && let Some(commit) = &self.commit_watermark
@@ -477,6 +531,11 @@ impl MetadataWriter {
         }
         Ok(end)
     }
+}
+
+/// Whether partitions, producers or brokers are unavailable while such a write waits. No hook is asked about these.
+fn is_essential(class: WriteClass) -> bool {
+    matches!(class, WriteClass::LeaderAndIsr | WriteClass::ProducerIds | WriteClass::BrokerLifecycle)
 }
 
 fn report_write_error(error: MetadataWriteError) -> KafkaError {

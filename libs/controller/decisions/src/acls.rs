@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use kafka_common::{ApiError, KafkaError, KafkaPrincipal};
 use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, MetadataImage, ResourcePattern};
-use metadata_core::record::RemoveAccessControlEntryRecord;
+use metadata_core::record::{MetadataRecord, RemoveAccessControlEntryRecord};
 
 use super::ControllerResult;
 use super::authorize::{CLUSTER_NAME, Operation, PatternType, PermissionType, ResourceType, WILDCARD};
+use super::review::DecisionReview;
 
 /// Kafka's code for "any" in filters.
 const ANY: i8 = 1;
@@ -54,7 +55,11 @@ pub fn check(entry: &AccessControlEntry) -> Result<(), ApiError> {
 pub(crate) type AclCreationResults = Vec<Result<(), ApiError>>;
 
 /// Adds entries; each has an unused id. An entry that exists already is not added again.
-pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) -> ControllerResult<AclCreationResults> {
+pub fn create(
+    image: &MetadataImage,
+    entries: &[(AclId, AccessControlEntry)],
+    review: &dyn DecisionReview,
+) -> ControllerResult<AclCreationResults> {
     let mut added: BTreeSet<&AccessControlEntry> = BTreeSet::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(entries.len()));
     for (id, entry) in entries {
@@ -66,6 +71,7 @@ pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) ->
             let record = entry.to_record(*id).into();
             super::check_texts(std::slice::from_ref(&record))?;
             super::check_record_count(decided.records.len() + 1)?;
+            review.admit(std::slice::from_ref(&record))?;
             added.insert(entry);
             decided.records.push(record);
             Ok(())
@@ -162,18 +168,23 @@ pub fn find<'a>(
 pub(crate) type AclDeletionResults = Vec<Result<Vec<AccessControlEntry>, ApiError>>;
 
 /// Deletes the entries that the filters match.
-pub fn delete(image: &MetadataImage, filters: &[AclFilter]) -> ControllerResult<AclDeletionResults> {
+pub fn delete(
+    image: &MetadataImage,
+    filters: &[AclFilter],
+    review: &dyn DecisionReview,
+) -> ControllerResult<AclDeletionResults> {
     let mut deleted: BTreeSet<AclId> = BTreeSet::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(filters.len()));
     for filter in filters {
         let outcome = find(image, filter).and_then(|matching| {
             super::check_record_count(decided.records.len() + matching.len())?;
-            for (id, _) in &matching {
+            let removal = |id| RemoveAccessControlEntryRecord { id, ..RemoveAccessControlEntryRecord::default() };
+            let records: Vec<MetadataRecord> = matching.iter().map(|(id, _)| removal(*id).into()).collect();
+            review.admit(&records)?;
+            for ((id, _), record) in matching.iter().zip(records) {
                 // Several filters may match the same entry, which must be removed only once.
                 if deleted.insert(*id) {
-                    let record =
-                        RemoveAccessControlEntryRecord { id: *id, ..RemoveAccessControlEntryRecord::default() };
-                    decided.records.push(record.into());
+                    decided.records.push(record);
                 }
             }
             Ok(matching.into_iter().map(|(_, entry)| entry.clone()).collect())

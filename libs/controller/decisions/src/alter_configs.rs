@@ -14,6 +14,7 @@ use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
 
 use super::create_topics::TopicDefaults;
+use super::review::DecisionReview;
 use super::{ControllerResult, topic_name};
 
 /// The change of one config (Kafka: `AlterConfigOp.OpType`).
@@ -51,6 +52,7 @@ pub fn alter_configs(
     defaults: &TopicDefaults,
     controllers: &BTreeSet<NodeId>,
     wanted: &[ConfigAlteration],
+    review: &dyn DecisionReview,
 ) -> ControllerResult<ConfigResults> {
     let decide = |alteration: &ConfigAlteration| {
         // As in `ConfigurationControlManager.validateAlterConfig`: an invalid name is reported before a missing
@@ -58,6 +60,7 @@ pub fn alter_configs(
         let node = check_name(&alteration.resource)?;
         let records = alter_resource(image, defaults, alteration)?;
         check_exists(image, controllers, &alteration.resource, node)?;
+        review.admit(&records)?;
         Ok((records, ()))
     };
     super::decide_each(wanted, |alteration| alteration.resource.clone(), decide)

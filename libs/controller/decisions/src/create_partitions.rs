@@ -1,8 +1,8 @@
 //! Adds partitions to topics (`ReplicationControlManager.createPartitions`).
 
 use kafka_common::{ApiError, KafkaError};
+use metadata_core::hooks::{PlacementRequest, UsableBroker};
 use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::placement::{ReplicaPlacer, start_index};
 use metadata_core::record::MetadataRecord;
 
 use super::ControllerResult;
@@ -10,6 +10,7 @@ use super::assignment::{self, ManualAssignment};
 use super::create_topics::new_partition;
 use super::elections::ClusterFitness;
 use super::mutation_quota::MutationCharge;
+use super::review::{self, DecisionReview};
 
 /// A request to add partitions to a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,20 +31,22 @@ pub fn create_partitions(
     fitness: &ClusterFitness<'_>,
     wanted: &[NewPartitions],
     charge: MutationCharge<'_>,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<NewPartitionsResults> {
-    let placer = ReplicaPlacer::from_image(fitness.image);
+    let brokers = UsableBroker::list(fitness.image);
     super::decide_each(
         wanted,
         |request| request.name.clone(),
-        |request| Ok((add_partitions(fitness, &placer, request, charge)?, ())),
+        |request| Ok((add_partitions(fitness, &brokers, request, charge, review)?, ())),
     )
 }
 
 fn add_partitions(
     fitness: &ClusterFitness<'_>,
-    placer: &ReplicaPlacer,
+    brokers: &[UsableBroker],
     request: &NewPartitions,
     charge: MutationCharge<'_>,
+    review: &dyn DecisionReview,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let image = fitness.image;
     let name = &request.name;
@@ -82,16 +85,18 @@ fn add_partitions(
             assignment::check_consecutive(image, &assignments, next, Some(replication_factor))?
         }
         None => {
-            let start = start_index(topic_id);
-            let placed =
-                (next..request.total).map(|number| placer.place(PartitionId(number), start, replication_factor));
-            placed.collect::<Result<_, _>>()?
+            let first = usize::try_from(next).unwrap_or_default();
+            let topic = PlacementRequest::new(name, topic_id, first..first + added_count, replication_factor);
+            review::place(review, &topic, brokers)?
         }
     };
 
-    charge(added_count)?;
     let numbered = (next..).map(PartitionId).zip(replicas);
-    numbered.map(|(partition, replicas)| new_partition(fitness, topic_id, partition, replicas)).collect()
+    let records = numbered.map(|(partition, replicas)| new_partition(fitness, topic_id, partition, replicas));
+    let records = records.collect::<Result<Vec<_>, _>>()?;
+    review.admit(&records)?;
+    charge(added_count)?;
+    Ok(records)
 }
 
 #[cfg(test)]

@@ -6,9 +6,9 @@ use kafka_common::{ApiError, KafkaError};
 use kafka_config::ProtocolVersion;
 use kafka_config::definitions::{InheritedConfigs, RemoteStorage};
 use kafka_config::kraft_mode::TargetRelease;
+use metadata_core::hooks::{PlacementRequest, UsableBroker};
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
-use metadata_core::placement::{ReplicaPlacer, start_index};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
 
 use super::ControllerResult;
@@ -17,6 +17,7 @@ use super::assignment::{self, ManualAssignment};
 use super::elections::ClusterFitness;
 use super::mutation_quota::MutationCharge;
 use super::partition::{BrokerFitness as _, new_directories};
+use super::review::{self, DecisionReview};
 use super::topic_name::TakenNames;
 
 /// The number of partitions in a request that does not specify one (Kafka: `CreateTopicsRequest.NO_NUM_PARTITIONS`).
@@ -100,39 +101,38 @@ pub struct CreatedTopic {
 /// The result for each topic, in the order of the request.
 pub type TopicCreationResults = Vec<Result<CreatedTopic, ApiError>>;
 
-/// Decides about all topics of a request. A refused one does not affect the others. `check_name` refuses the names of
-/// deleted topics that a broker may still serve.
+/// Decides about all topics of a request. A refused one does not affect the others.
 pub fn create_topics(
     fitness: &ClusterFitness<'_>,
     defaults: &TopicDefaults,
     wanted: &[NewTopic],
     charge: MutationCharge<'_>,
-    check_name: impl Fn(&str) -> Result<(), ApiError>,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<TopicCreationResults> {
-    let placer = ReplicaPlacer::from_image(fitness.image);
+    let brokers = UsableBroker::list(fitness.image);
     let taken = TakenNames::of(fitness.image.topics());
     super::decide_each(
         wanted,
         |topic| topic.name.clone(),
         |topic| {
             taken.check(&topic.name)?;
-            check_name(&topic.name)?;
-            create_topic(fitness, &placer, defaults, topic, charge)
+            create_topic(fitness, &brokers, defaults, topic, charge, review)
         },
     )
 }
 
 fn create_topic(
     fitness: &ClusterFitness<'_>,
-    placer: &ReplicaPlacer,
+    brokers: &[UsableBroker],
     defaults: &TopicDefaults,
     topic: &NewTopic,
     charge: MutationCharge<'_>,
+    review: &dyn DecisionReview,
 ) -> Result<(Vec<MetadataRecord>, CreatedTopic), ApiError> {
     let image = fitness.image;
     let configs = new_topic_configs(image, defaults, &topic.configs)?;
     let replicas = if topic.assignments.is_empty() {
-        place_replicas(placer, defaults, topic)?
+        review::place(review, &placement_request(defaults, topic)?, brokers)?
     } else {
         if topic.partitions != NO_NUM_PARTITIONS || topic.replication_factor != NO_REPLICATION_FACTOR {
             let why = "with assigned replicas, the numbers of partitions and of replicas must be -1";
@@ -140,7 +140,7 @@ fn create_topic(
         }
         assignment::check_consecutive(image, &topic.assignments, 0, None)?
     };
-    charge(replicas.len())?;
+    let partition_count = replicas.len();
 
     let mut records: Vec<MetadataRecord> =
         vec![TopicRecord { name: topic.name.clone(), topic_id: topic.id, ..TopicRecord::default() }.into()];
@@ -153,22 +153,20 @@ fn create_topic(
     };
     let created = CreatedTopic {
         id: topic.id,
-        partitions: i32::try_from(replicas.len()).unwrap_or(i32::MAX),
+        partitions: i32::try_from(partition_count).unwrap_or(i32::MAX),
         replication_factor,
         configs,
     };
     for (number, replicas) in (0..).zip(replicas) {
         records.push(new_partition(fitness, topic.id, PartitionId(number), replicas)?);
     }
+    review.admit(&records)?;
+    charge(partition_count)?;
     Ok((records, created))
 }
 
-/// Places the replicas of each partition, if they are not assigned by hand.
-fn place_replicas(
-    placer: &ReplicaPlacer,
-    defaults: &TopicDefaults,
-    topic: &NewTopic,
-) -> Result<Vec<Vec<NodeId>>, ApiError> {
+/// What is to be placed, if the replicas are not assigned by hand.
+fn placement_request(defaults: &TopicDefaults, topic: &NewTopic) -> Result<PlacementRequest, ApiError> {
     let replicas = match topic.replication_factor {
         NO_REPLICATION_FACTOR => defaults.replication_factor,
         1.. => topic.replication_factor,
@@ -188,10 +186,10 @@ fn place_replicas(
     };
 
     // Check the limit first, so that a huge number of partitions is refused before any work is done.
-    super::check_record_count(usize::try_from(partitions).unwrap_or(usize::MAX))?;
-    let start = start_index(topic.id);
+    let partitions = usize::try_from(partitions).unwrap_or(usize::MAX);
+    super::check_record_count(partitions)?;
     let replicas = usize::try_from(replicas).unwrap_or_default();
-    (0..partitions).map(|number| Ok(placer.place(PartitionId(number), start, replicas)?)).collect()
+    Ok(PlacementRequest::new(&topic.name, topic.id, 0..partitions, replicas))
 }
 
 /// A new partition: its live replicas are in sync, and the first of them leads.

@@ -6,23 +6,27 @@ use metadata_core::image::MetadataImage;
 
 use super::ControllerResult;
 use super::mutation_quota::MutationCharge;
+use super::review::DecisionReview;
 
 /// Decides about all topics of a request, each listed once. A refused one does not affect the others.
 pub fn delete_topics(
     image: &MetadataImage,
     topics: &[TopicId],
     charge: MutationCharge<'_>,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<Vec<Result<(), ApiError>>> {
     let mut decided = ControllerResult::answer(Vec::with_capacity(topics.len()));
     let mut deleted = 0;
     for topic_id in topics {
         let outcome = match image.topics().name(*topic_id) {
-            Some(_) => super::check_record_count(deleted + 1)
-                .and_then(|()| charge(image.topics().partitions(*topic_id).count()))
-                .map(|()| {
-                    deleted += 1;
-                    decided.records.extend(image.topic_removal(*topic_id));
-                }),
+            Some(_) => super::check_record_count(deleted + 1).and_then(|()| {
+                let records = image.topic_removal(*topic_id);
+                review.admit(&records)?;
+                charge(image.topics().partitions(*topic_id).count())?;
+                deleted += 1;
+                decided.records.extend(records);
+                Ok(())
+            }),
             None => Err(ApiError::new(KafkaError::UnknownTopicId, format!("there is no topic with id {topic_id}"))),
         };
         decided.answer.push(outcome);
@@ -51,7 +55,7 @@ mod tests {
         };
         let configured = then(&plain, &[retention(Some("60000")).into()]);
         let removal = RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() };
-        let records = delete_topics(&configured, &[topic_id], &|_| Ok(())).records;
+        let records = delete_topics(&configured, &[topic_id], &|_| Ok(()), &crate::review::NoReview).records;
         assert_eq!(records, [removal.into(), retention(None).into()]);
         assert!(then(&configured, &records).configs().is_empty());
     }

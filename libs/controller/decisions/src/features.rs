@@ -10,6 +10,7 @@ use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::{FeatureLevelRecord, ZkMigrationState};
 
 use super::ControllerResult;
+use super::review::DecisionReview;
 
 /// The requested change of a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,18 +44,22 @@ pub fn update(
     supported: MetadataVersionRange,
     others: &OtherControllers,
     wanted: &[FeatureUpdate],
+    review: &dyn DecisionReview,
 ) -> ControllerResult<FeatureUpdateResults> {
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for update in wanted {
-        let outcome = check(image, supported, others, update).map(|changes_level| {
+        let outcome = check(image, supported, others, update).and_then(|changes_level| {
             if changes_level {
                 let record = FeatureLevelRecord {
                     name: update.name.clone(),
                     feature_level: update.level,
                     ..FeatureLevelRecord::default()
                 };
-                decided.records.push(record.into());
+                let record = record.into();
+                review.admit(std::slice::from_ref(&record))?;
+                decided.records.push(record);
             }
+            Ok(())
         });
         decided.answer.push(outcome);
     }

@@ -21,6 +21,7 @@ pub(crate) mod partition;
 pub mod producer_ids;
 pub mod quotas;
 pub mod reassign;
+pub mod review;
 pub mod scram;
 pub mod shut_down;
 #[cfg(any(test, feature = "testkit"))]

@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(mutation_rate(&empty, "ann", "app"), None);
         let mut image = empty;
         for (rate, (entity, (user, client_id))) in (1_u8..).zip(levels) {
-            image = then(&image, &alter(&image, &[of(entity, rate.into())]).records);
+            image = then(&image, &alter(&image, &[of(entity, rate.into())], &crate::review::NoReview).records);
             let sharers = QuotaSharers { user: user.into(), client_id: client_id.into() };
             assert_eq!(mutation_rate(&image, "ann", "app"), Some((sharers, rate.into())), "{entity:?}");
         }

@@ -8,6 +8,7 @@ use metadata_core::image::{MetadataImage, QuotaEntity, QuotaValue};
 use metadata_core::record::{ClientQuotaRecord, MetadataRecord, QuotaEntityData};
 
 use super::ControllerResult;
+use super::review::DecisionReview;
 
 /// The requested changes of one entity's quotas.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,8 +49,16 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, ApiError> {
 }
 
 /// Decides about all entities of a request. A refused one does not affect the others.
-pub fn alter(image: &MetadataImage, wanted: &[QuotaAlteration]) -> ControllerResult<QuotaResults> {
-    super::decide_each(wanted, entity_of, |alteration| Ok((alter_entity(image, alteration)?, ())))
+pub fn alter(
+    image: &MetadataImage,
+    wanted: &[QuotaAlteration],
+    review: &dyn DecisionReview,
+) -> ControllerResult<QuotaResults> {
+    super::decide_each(wanted, entity_of, |alteration| {
+        let records = alter_entity(image, alteration)?;
+        review.admit(&records)?;
+        Ok((records, ()))
+    })
 }
 
 fn entity_of(alteration: &QuotaAlteration) -> QuotaEntity {

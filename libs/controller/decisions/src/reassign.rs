@@ -15,6 +15,7 @@ use super::ControllerResult;
 use super::assignment::check;
 use super::elections::{ClusterFitness, allows_unclean, raises_epoch_for_old_brokers};
 use super::partition::{ElectionScope, PartitionChangeBuilder};
+use super::review::DecisionReview;
 
 /// The requested reassignment of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,12 +37,13 @@ pub fn reassign(
     fitness: &ClusterFitness<'_>,
     wanted: &[PartitionReassignment],
     unclean: bool,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<ReassignmentResults> {
     // If a partition is listed twice, the second change applies to the result of the first.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for reassignment in wanted {
-        let outcome = reassign_partition(fitness, reassignment, unclean, &mut changed, &mut decided.records);
+        let outcome = reassign_partition(fitness, reassignment, unclean, review, &mut changed, &mut decided.records);
         decided.answer.push(outcome);
     }
     decided
@@ -53,6 +55,7 @@ fn reassign_partition(
     fitness: &ClusterFitness<'_>,
     wanted: &PartitionReassignment,
     unclean: bool,
+    review: &dyn DecisionReview,
     changed: &mut BTreeMap<TopicPartition, PartitionRegistration>,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<(), ApiError> {
@@ -68,8 +71,10 @@ fn reassign_partition(
     let updated = current
         .merge(&record)
         .map_err(|conflict| ApiError::new(KafkaError::UnknownServerError, conflict.to_string()))?;
+    let record = record.into();
+    review.admit(std::slice::from_ref(&record))?;
     changed.insert(place, updated);
-    records.push(record.into());
+    records.push(record);
     Ok(())
 }
 

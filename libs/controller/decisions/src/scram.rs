@@ -9,6 +9,7 @@ use metadata_core::image::{MetadataImage, ScramCredential, ScramKey};
 use metadata_core::record::{MetadataRecord, RemoveUserScramCredentialRecord};
 
 use super::ControllerResult;
+use super::review::DecisionReview;
 
 /// The fewest iterations that Kafka accepts, inclusive (`ScramMechanism.minIterations`).
 pub const ITERATIONS_MIN: i32 = 4096;
@@ -93,6 +94,7 @@ pub fn alter(
     image: &MetadataImage,
     deletions: &[ScramDeletion],
     upsertions: &[ScramUpsertion],
+    review: &dyn DecisionReview,
 ) -> ControllerResult<ScramResults> {
     let deletions = deletions.iter().map(|deletion| (&deletion.user, deletion_record(image, deletion)));
     let upsertions = upsertions.iter().map(|upsertion| (&upsertion.user, upsertion_record(image, upsertion)));
@@ -115,6 +117,7 @@ pub fn alter(
         let outcome = record.and_then(|record| {
             super::check_texts(std::slice::from_ref(&record))?;
             super::check_record_count(decided.records.len() + 1)?;
+            review.admit(std::slice::from_ref(&record))?;
             decided.records.push(record);
             Ok(())
         });

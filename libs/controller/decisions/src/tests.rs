@@ -11,6 +11,7 @@ use metadata_core::uuid::Uuid;
 
 use super::testkit::image;
 use super::*;
+use crate::review::NoReview;
 
 type Outcome = Result<(), KafkaError>;
 
@@ -24,13 +25,13 @@ fn config(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let ops = vec![(name, alter_configs::ConfigOp::Set(text.to_owned()))];
     let wanted =
         alter_configs::ConfigAlteration { resource: ConfigResource::topic("orders"), ops, replaces_all: false };
-    first(alter_configs::alter_configs(image, &Default::default(), &BTreeSet::new(), &[wanted]))
+    first(alter_configs::alter_configs(image, &Default::default(), &BTreeSet::new(), &[wanted], &NoReview))
 }
 
 fn quota(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let entity = vec![("user".to_owned(), Some(text.to_owned()))];
     let wanted = quotas::QuotaAlteration { entity, ops: vec![("producer_byte_rate".to_owned(), Some(1.0))] };
-    first(quotas::alter(image, &[wanted]))
+    first(quotas::alter(image, &[wanted], &NoReview))
 }
 
 fn user(image: &MetadataImage, text: &str) -> (Outcome, usize) {
@@ -38,7 +39,7 @@ fn user(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let salt = vec![1];
     let salted_password = vec![2; 32];
     let wanted = scram::ScramUpsertion { user, mechanism: 1, iterations: 4096, salt, salted_password };
-    let ControllerResult { records, answer } = scram::alter(image, &[], &[wanted]);
+    let ControllerResult { records, answer } = scram::alter(image, &[], &[wanted], &NoReview);
     first(ControllerResult { records, answer: answer.into_values().collect() })
 }
 
@@ -47,7 +48,7 @@ fn entry(image: &MetadataImage, name: &str, principal: &str, host: &str) -> (Out
     let principal = format!("User:{principal}").into();
     let host = host.into();
     let entry = AccessControlEntry { pattern, principal, host, operation: 3, permission_type: 3 };
-    first(acls::create(image, &[(AclId(Uuid::from_u64_pair(6, 1)), entry)]))
+    first(acls::create(image, &[(AclId(Uuid::from_u64_pair(6, 1)), entry)], &NoReview))
 }
 
 fn token(image: &MetadataImage, text: &str) -> (Outcome, usize) {

@@ -7,6 +7,7 @@ use decisions::assignment::ManualAssignment;
 use decisions::create_topics::*;
 use decisions::elections::ClusterFitness;
 use decisions::mutation_quota::{MutationCharge, charge_nothing};
+use decisions::review::NoReview;
 use decisions::testkit::{broker, ids, image, then};
 use kafka_common::KafkaError;
 use metadata_core::id::{NodeId, PartitionId, TopicId};
@@ -55,7 +56,7 @@ fn charged(
 ) -> ControllerResult<TopicCreationResults> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
     let defaults = TopicDefaults { partitions: 3, replication_factor: 2, ..TopicDefaults::default() };
-    create_topics(&fitness, &defaults, wanted, charge, |_| Ok(()))
+    create_topics(&fitness, &defaults, wanted, charge, &NoReview)
 }
 
 #[test]

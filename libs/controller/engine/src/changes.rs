@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use broker_service::serve::AdminOptions;
-use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
+use broker_service::write::{MetadataWriteError, MetadataWriter, WriteRequest};
 use control_protocol::{ChangeReport, explain_store_error};
 use data_directory::random_ids::generate_uuid;
 use decisions::elections::ClusterFitness;
+use decisions::review::DecisionReview;
 use diagnostics::{Failure, OperatorAction};
 use kafka_common::{ApiError, KafkaError};
 use metadata_core::error::{Error, WriteOutcome};
@@ -68,15 +69,16 @@ pub(crate) async fn apply_change(
 ) -> Result<ChangeReport, Failure> {
     let fresh_id = generate_uuid()?;
     let start = Instant::now();
-    let decide = |image: &MetadataImage| {
+    let decide = |image: &MetadataImage, review: &dyn DecisionReview| {
         let live_brokers = alive(image);
         let known = if rules.serves { image.clone() } else { with_all_brokers(image, &live_brokers) };
         let fitness = ClusterFitness { image: &known, in_zookeeper: Some(&live_brokers) };
         let context = ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id };
-        Ok(decide(change, &context, |name| writer.check_topic_name(name, image)))
+        Ok(decide(change, &context, review))
     };
 
-    let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(write_failure)?;
+    let written =
+        writer.try_write(WriteRequest::new(change.write_class(), None), decide).await.map_err(write_failure)?;
     Ok(ChangeReport {
         changes: u64::from(written.records > 0),
         records: written.records as u64,
@@ -99,7 +101,7 @@ fn refusal_failure(refused: ApiError) -> Failure {
         KafkaError::PreferredLeaderNotAvailable | KafkaError::EligibleLeadersNotAvailable => {
             "start its broker and wait until it has caught up, then try again"
         }
-        KafkaError::PolicyViolation => "split it into smaller changes",
+        KafkaError::PolicyViolation => "change it as the reason says",
         KafkaError::TopicDeletionDisabled | KafkaError::SecurityDisabled => {
             "set it in the file of every controller, and restart them"
         }
@@ -112,13 +114,13 @@ fn write_failure(why: MetadataWriteError) -> Failure {
     match why {
         MetadataWriteError::HeldBack(error) => gate_failure(error),
         MetadataWriteError::Log(error) => append_failure(error),
+        MetadataWriteError::Undecided(refused) => refusal_failure(refused),
         MetadataWriteError::Closed => writes_closed_failure(),
-        MetadataWriteError::NotLeading
-        | MetadataWriteError::InDoubt
-        | MetadataWriteError::Undecided(_)
-        | MetadataWriteError::TooManyConflicts => Failure::failed("the change was not made")
-            .because(&why)
-            .next_by(OperatorAction::ShowStatus, "find the leader, and try again there"),
+        MetadataWriteError::NotLeading | MetadataWriteError::InDoubt | MetadataWriteError::TooManyConflicts => {
+            Failure::failed("the change was not made")
+                .because(&why)
+                .next_by(OperatorAction::ShowStatus, "find the leader, and try again there")
+        }
     }
 }
 
@@ -149,7 +151,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use broker_service::write::WriteLocks;
+    use broker_service::write::{GATE_WAIT_MAX, WriteLocks};
     use diagnostics::ExitStatus;
     use metadata_core::contract::MemLog;
     use metadata_core::log::AppendRequest;

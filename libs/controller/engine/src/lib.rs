@@ -77,6 +77,7 @@ pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
+pub use self::process::ControllerCollector;
 pub use self::process::{Controller, ControllerEnd, RunOptions, RunningController};
 pub use self::process::{StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk};
 pub use self::report::refusal::{explain_stop, reasons_of};

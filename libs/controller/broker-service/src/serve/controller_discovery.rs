@@ -287,7 +287,7 @@ impl DiscoveryTrigger<'_> {
             Ok(plan_isr_prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
         };
         // If the outcome is unknown, a second prompt may follow. It does not touch the ISR that the first has shrunk.
-        match self.writer.write_within(WriteClass::Administrative, WRITE_WAIT_MAX, decide).await {
+        match self.writer.without_hooks().write_within(WriteClass::Administrative, WRITE_WAIT_MAX, decide).await {
             Ok(prompted) => {
                 for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
                     self.discoveries.note(*id, *epoch, |evidence| evidence.is_prompted = true);
@@ -353,7 +353,8 @@ pub(super) async fn delete_topics_of_prompts(
 ) {
     let decide = |image: &MetadataImage| Ok(delete_proof_topics(image, awaited));
     if !delete_proof_topics(&log.image(), awaited).records.is_empty()
-        && let Err(error) = writer.write_within(WriteClass::Administrative, WRITE_WAIT_MAX, decide).await
+        && let Err(error) =
+            writer.without_hooks().write_within(WriteClass::Administrative, WRITE_WAIT_MAX, decide).await
     {
         tracing::debug!(%error, "the topics of prompts were not deleted");
     }

@@ -10,13 +10,14 @@ use std::time::Duration;
 use broker_registry::{BrokerHeartbeat, RegistrationRequest, ShutdownProgress};
 use decisions::shut_down::{led_by, shut_down};
 use decisions::unregister::unregister;
-use kafka_common::KafkaError;
+use kafka_common::{ApiError, KafkaError};
 use kafka_protocol::messages::controlled_shutdown_response::RemainingPartition;
 use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
-    ControlledShutdownRequest, ControlledShutdownResponse, UnregisterBrokerResponse,
+    ControlledShutdownRequest, ControlledShutdownResponse,
 };
 use kafka_wire::convert::{from_kafka, node, topic_name};
+use kafka_wire::server::RequestCaller;
 use metadata_core::id::{BrokerEpoch, DirectoryId, IncarnationId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::{BrokerRegistration, FeatureRange, ListenerEndpoint, MetadataImage};
 use metadata_core::log::{LeaderAndEpoch, MetadataLog};
@@ -203,11 +204,30 @@ impl LifecycleService {
         Ok(ControlledShutdownResponse::default().with_remaining_partitions(remaining.collect()))
     }
 
-    pub(super) async fn unregister(&self, id: NodeId) -> Result<UnregisterBrokerResponse, KafkaError> {
+    /// Removes a broker, unless a policy refuses that: the inner error.
+    pub(super) async fn unregister(
+        &self,
+        caller: Option<&RequestCaller>,
+        id: NodeId,
+    ) -> Result<Result<(), ApiError>, KafkaError> {
         self.writer.check_leads().await?;
+        // The session is forgotten before the write, so a veto has to come before both.
+        let image = self.log.image();
+        let removal = unregister(&image, id);
+        if let Ok(removal) = &removal
+            && let Err(refusal) = self.writer.ask_policies(caller, &image, &removal.records).await
+        {
+            return Ok(Err(refusal));
+        }
+
         self.migration.note_broker_unregistered(id);
-        self.writer.write(WriteClass::BrokerLifecycle, |image| unregister(image, id)).await?;
-        Ok(UnregisterBrokerResponse::default())
+        let decide = |image: &MetadataImage| match &removal {
+            Ok(_) => unregister(image, id),
+            // No policy was asked, so a broker that has just registered stays.
+            Err(error) => Err(*error),
+        };
+        self.writer.write(WriteClass::BrokerLifecycle, decide).await?;
+        Ok(Ok(()))
     }
 
     fn note_heartbeat(&self, id: NodeId, epoch: KRaftLeaderEpoch) {

@@ -25,11 +25,11 @@ use decisions::ControllerResult;
 use decisions::authorize::{AclAction, Operation};
 use decisions::controller_listing::list_controller;
 use decisions::failed_directories::offline_partitions;
-use kafka_common::KafkaError;
+use kafka_common::{ApiError, KafkaError};
 use kafka_config::OldestRelease;
-use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse};
+use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse, UnregisterBrokerResponse};
 use kafka_wire::client::ChannelSecurity;
-use kafka_wire::convert::node;
+use kafka_wire::convert::{node, text};
 use kafka_wire::network::NetworkTransport;
 use kafka_wire::server as wire;
 use kafka_wire::server::{
@@ -292,9 +292,10 @@ impl BrokerService {
     /// Removes a broker's registration, as Kafka's request UnregisterBroker does.
     ///
     /// # Errors
-    /// This controller does not lead, or there is no such broker. After a timeout it may have been removed all the same.
-    pub async fn unregister_broker(&self, id: NodeId) -> Result<(), KafkaError> {
-        self.lifecycle.unregister(id).await.map(drop)
+    /// This controller does not lead, there is no such broker, or a policy refuses. After a timeout it may have been
+    /// removed all the same.
+    pub async fn unregister_broker(&self, id: NodeId) -> Result<(), ApiError> {
+        self.lifecycle.unregister(None, id).await?
     }
 
     /// What each live broker in ZooKeeper mode has proved to this controller. Only the leader collects such evidence.
@@ -370,7 +371,12 @@ impl BrokerService {
             Request::BrokerHeartbeat(request) => Response::BrokerHeartbeat(lifecycle.handle_heartbeat(request).await),
             Request::ControlledShutdown(request) => Response::ControlledShutdown(lifecycle.shut_down(request).await?),
             Request::UnregisterBroker(request) => {
-                Response::UnregisterBroker(lifecycle.unregister(NodeId(request.broker_id.0)).await?)
+                let mut answer = UnregisterBrokerResponse::default();
+                if let Err(refusal) = lifecycle.unregister(Some(caller), NodeId(request.broker_id.0)).await? {
+                    answer.error_code = refusal.error.code();
+                    answer.error_message = Some(text(&refusal.message));
+                }
+                Response::UnregisterBroker(answer)
             }
             Request::AlterPartition(request) => {
                 let answer = partitions.alter(request, version).await;
@@ -414,18 +420,20 @@ impl BrokerService {
                 Response::IncrementalAlterConfigs(admin.incremental_alter_configs(caller, request).await?)
             }
             Request::AlterPartitionReassignments(request) => {
-                Response::AlterPartitionReassignments(admin.reassign(request).await?)
+                Response::AlterPartitionReassignments(admin.reassign(caller, request).await?)
             }
             Request::ListPartitionReassignments(request) => {
                 Response::ListPartitionReassignments(admin.list_reassignments(request).await?)
             }
-            Request::ElectLeaders(request) => Response::ElectLeaders(admin.elect_leaders(request).await?),
-            Request::AlterClientQuotas(request) => Response::AlterClientQuotas(admin.alter_quotas(request).await?),
-            Request::AlterUserScramCredentials(request) => {
-                Response::AlterUserScramCredentials(admin.alter_scram(request).await?)
+            Request::ElectLeaders(request) => Response::ElectLeaders(admin.elect_leaders(caller, request).await?),
+            Request::AlterClientQuotas(request) => {
+                Response::AlterClientQuotas(admin.alter_quotas(caller, request).await?)
             }
-            Request::CreateAcls(request) => Response::CreateAcls(admin.create_acls(request).await?),
-            Request::DeleteAcls(request) => Response::DeleteAcls(admin.delete_acls(request).await?),
+            Request::AlterUserScramCredentials(request) => {
+                Response::AlterUserScramCredentials(admin.alter_scram(caller, request).await?)
+            }
+            Request::CreateAcls(request) => Response::CreateAcls(admin.create_acls(caller, request).await?),
+            Request::DeleteAcls(request) => Response::DeleteAcls(admin.delete_acls(caller, request).await?),
             Request::CreateDelegationToken(request) => {
                 Response::CreateDelegationToken(admin.create_token(caller, request, version).await?)
             }
@@ -436,7 +444,7 @@ impl BrokerService {
                 Response::ExpireDelegationToken(admin.expire_token(caller, request).await?)
             }
             Request::UpdateFeatures(request) => {
-                Response::UpdateFeatures(admin.update_features(request, version).await?)
+                Response::UpdateFeatures(admin.update_features(caller, request, version).await?)
             }
             // Authentication is either complete or not needed, so these are not expected here.
             Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => return Err(KafkaError::IllegalSaslState),

@@ -2,6 +2,7 @@ use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use metadata_core::uuid::Uuid;
 
 use super::*;
+use crate::review::NoReview;
 use crate::testkit::{image, then};
 
 fn entry(name: &str, pattern_type: i8, principal: &str) -> AccessControlEntry {
@@ -28,7 +29,7 @@ fn an_entry_that_is_there_is_not_made_again() {
     let before = with(&[entry("orders", 3, "User:alice")]);
     let new = entry("orders", 4, "User:alice");
     let wanted = [(id(10), entry("orders", 3, "User:alice")), (id(11), new.clone()), (id(12), new)];
-    let decided = create(&before, &wanted);
+    let decided = create(&before, &wanted, &NoReview);
     assert!(decided.answer.iter().all(Result::is_ok));
     assert_eq!(then(&before, &decided.records).acls().len(), 2);
 }
@@ -57,7 +58,7 @@ fn an_entry_that_can_not_be_is_refused_alone() {
     let mut wanted: Vec<_> = (0..).map(id).zip(bad).collect();
     let count = wanted.len();
     wanted.push((id(99), pattern(4, "kafka-cluster", 3)));
-    let decided = create(&with(&[]), &wanted);
+    let decided = create(&with(&[]), &wanted, &NoReview);
     let errors = decided
         .answer
         .iter()
@@ -97,7 +98,7 @@ fn filters_mean_what_kafkas_mean() {
         (named("ord", 3), &[]),
     ];
     for (at, (filter, expected)) in table.into_iter().enumerate() {
-        let decided = delete(&image, &[filter]);
+        let decided = delete(&image, &[filter], &NoReview);
         let mut gone = decided.answer[0].clone().unwrap();
         gone.sort();
         let mut expected: Vec<_> = expected.iter().map(|at| all[*at].clone()).collect();
@@ -106,9 +107,9 @@ fn filters_mean_what_kafkas_mean() {
         assert_eq!(then(&image, &decided.records).acls().len(), all.len() - gone.len());
     }
     // Two filters that match the same entry both report it, and it is deleted once.
-    let twice = delete(&image, &[named("orders", 3), named("orders", 3)]);
+    let twice = delete(&image, &[named("orders", 3), named("orders", 3)], &NoReview);
     assert_eq!((twice.records.len(), twice.answer.iter().flatten().map(Vec::len).sum::<usize>()), (1, 2));
     for unknown in [AclFilter { resource_type: 0, ..any.clone() }, AclFilter { operation: 0, ..any }] {
-        assert!(delete(&image, &[unknown]).answer[0].is_err());
+        assert!(delete(&image, &[unknown], &NoReview).answer[0].is_err());
     }
 }

@@ -2,6 +2,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 
 use super::*;
+use crate::review::NoReview;
 use crate::testkit::{broker, image, then};
 
 fn set(value: &str) -> ConfigOp {
@@ -31,7 +32,7 @@ fn cluster() -> MetadataImage {
 const CONTROLLER: NodeId = NodeId(3000);
 
 fn decided(before: &MetadataImage, wanted: &[ConfigAlteration]) -> ControllerResult<ConfigResults> {
-    alter_configs(before, &TopicDefaults::default(), &BTreeSet::from([CONTROLLER]), wanted)
+    alter_configs(before, &TopicDefaults::default(), &BTreeSet::from([CONTROLLER]), wanted, &NoReview)
 }
 
 fn altered(before: &MetadataImage, wanted: ConfigAlteration) -> Result<(usize, BTreeMap<String, String>), KafkaError> {
@@ -138,7 +139,7 @@ fn what_can_not_be_changes_nothing() {
 fn a_brokers_list_that_kafka_4_would_ignore_is_refused() {
     for (value, is_refused) in [("compact,compact", true), ("compact, delete", false)] {
         let wanted = [alteration(ConfigResource::broker(None), &[("log.cleanup.policy", set(value))])];
-        let decided = alter_configs(&cluster(), &TopicDefaults::default(), &BTreeSet::new(), &wanted);
+        let decided = alter_configs(&cluster(), &TopicDefaults::default(), &BTreeSet::new(), &wanted, &NoReview);
         assert_eq!(decided.answer[0].is_err(), is_refused, "{value}");
     }
 }
@@ -158,7 +159,7 @@ fn only_a_new_value_that_the_target_release_refuses_is_refused() {
         let wanted = [wanted];
         let is_refused = |target| {
             let defaults = TopicDefaults { target, ..TopicDefaults::default() };
-            alter_configs(&before, &defaults, &BTreeSet::new(), &wanted).answer[0].is_err()
+            alter_configs(&before, &defaults, &BTreeSet::new(), &wanted, &NoReview).answer[0].is_err()
         };
         assert_eq!([TargetRelease::Kafka4, TargetRelease::Kafka3_9].map(is_refused), [is_refused_for_4, false]);
     }
@@ -180,7 +181,7 @@ fn no_topic_gets_a_message_format_that_an_old_broker_does_not_know() {
         let defaults =
             TopicDefaults { newest_message_format: oldest.newest_message_format(), ..TopicDefaults::default() };
         let wanted = [topic(&[("message.format.version", set(format))])];
-        let answer = alter_configs(&cluster(), &defaults, &BTreeSet::new(), &wanted).answer;
+        let answer = alter_configs(&cluster(), &defaults, &BTreeSet::new(), &wanted, &NoReview).answer;
         assert_eq!(answer[0].is_err(), is_refused, "{format} beside {oldest}");
     }
 }

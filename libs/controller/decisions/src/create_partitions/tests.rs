@@ -2,6 +2,7 @@ use metadata_core::record::ZkMigrationState;
 
 use super::*;
 use crate::mutation_quota::charge_nothing;
+use crate::review::NoReview;
 use crate::testkit::{TOPIC, broker, ids, image, partition, then};
 
 fn grow(total: i32, assignments: Option<&[&[i32]]>) -> NewPartitions {
@@ -32,7 +33,7 @@ fn a_topic_grows_or_stays_as_it_is() {
         (NewPartitions { name: "nobody".into(), ..grow(3, None) }, Err(UnknownTopicOrPartition)),
     ];
     for (at, (growth, expected)) in table.into_iter().enumerate() {
-        let decided = create_partitions(&fitness, std::slice::from_ref(&growth), &charge_nothing);
+        let decided = create_partitions(&fitness, std::slice::from_ref(&growth), &charge_nothing, &NoReview);
         let outcome = decided.answer[0].as_ref().map(|()| decided.records.len()).map_err(|refused| refused.error);
         assert_eq!(outcome, expected, "row {at}");
         let after = then(&before, &decided.records);
@@ -43,6 +44,6 @@ fn a_topic_grows_or_stays_as_it_is() {
             "as many replicas as before"
         );
     }
-    let twice = create_partitions(&fitness, &[grow(3, None), grow(4, None)], &charge_nothing);
+    let twice = create_partitions(&fitness, &[grow(3, None), grow(4, None)], &charge_nothing, &NoReview);
     assert!(twice.records.is_empty() && twice.answer.iter().all(Result::is_err));
 }

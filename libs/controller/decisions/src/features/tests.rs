@@ -1,6 +1,7 @@
 use metadata_core::record::{BrokerFeature, FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord};
 
 use super::*;
+use crate::review::NoReview;
 use crate::testkit::{broker, image, then};
 
 fn cluster(state: ZkMigrationState, now: MetadataVersion, broker_max: MetadataVersion) -> MetadataImage {
@@ -39,13 +40,14 @@ fn the_metadata_version_goes_up_where_all_support_it_and_never_while_migrating()
     for (at, (image, level, expected)) in table.into_iter().enumerate() {
         let wanted =
             FeatureUpdate { name: MetadataVersion::FEATURE_NAME.into(), level, direction: Some(UpgradeType::Up) };
-        let decided = update(&image, MetadataVersionRange::production(), &BTreeMap::new(), &[wanted]);
+        let decided = update(&image, MetadataVersionRange::production(), &BTreeMap::new(), &[wanted], &NoReview);
         let outcome = decided.answer[0].as_ref().map(|()| decided.records.len());
         let outcome = outcome.map_err(|refused| assert_eq!(refused.error, KafkaError::InvalidUpdateVersion));
         assert_eq!(outcome, expected, "row {at}");
     }
     let other = FeatureUpdate { name: "group.version".into(), level: 1, direction: Some(UpgradeType::Up) };
-    let decided = update(&cluster(None, old, new), MetadataVersionRange::production(), &BTreeMap::new(), &[other]);
+    let decided =
+        update(&cluster(None, old, new), MetadataVersionRange::production(), &BTreeMap::new(), &[other], &NoReview);
     assert_eq!(decided.answer[0].as_ref().unwrap_err().error, KafkaError::InvalidUpdateVersion);
 }
 
@@ -67,7 +69,7 @@ fn the_metadata_version_goes_up_only_where_every_controller_can_follow() {
             level: new.level(),
             direction: Some(UpgradeType::Up),
         };
-        let outcome = update(&image, production, &others, &[wanted]).answer.remove(0);
+        let outcome = update(&image, production, &others, &[wanted], &NoReview).answer.remove(0);
         match refused {
             None => assert_eq!(outcome, Ok(())),
             Some(part) => assert!(outcome.unwrap_err().message.contains(part)),
@@ -83,7 +85,7 @@ fn a_downgrade_never_takes_the_metadata_version_up() {
     let image = cluster(ZkMigrationState::None, old, new);
     for direction in [Some(UpgradeType::Down), None] {
         let wanted = FeatureUpdate { name: MetadataVersion::FEATURE_NAME.into(), level: new.level(), direction };
-        let decided = update(&image, MetadataVersionRange::production(), &BTreeMap::new(), &[wanted]);
+        let decided = update(&image, MetadataVersionRange::production(), &BTreeMap::new(), &[wanted], &NoReview);
         assert_eq!(decided.answer[0].as_ref().unwrap_err().error, KafkaError::InvalidUpdateVersion);
         assert!(decided.records.is_empty());
     }

@@ -4,6 +4,7 @@ use metadata_core::record::{ConfigRecord, MetadataRecord, RegisterBrokerRecord, 
 
 use super::*;
 use crate::alter_partition::{IsrChange, alter_partitions};
+use crate::review::NoReview;
 use crate::testkit::{broker, found, ids, image, partition, place, then};
 
 fn cluster(replicas: &[i32], isr: &[i32], leader: i32) -> MetadataImage {
@@ -14,7 +15,7 @@ fn cluster(replicas: &[i32], isr: &[i32], leader: i32) -> MetadataImage {
 fn moved(image: &MetadataImage, target: Option<&[i32]>) -> (Result<(), KafkaError>, MetadataImage) {
     let fitness = ClusterFitness { image, in_zookeeper: None };
     let wanted = PartitionReassignment { topic: "orders".into(), partition: PartitionId(0), target: target.map(ids) };
-    let decided = reassign(&fitness, &[wanted], false);
+    let decided = reassign(&fitness, &[wanted], false, &NoReview);
     let outcome = decided.answer[0].clone().map_err(|refused| refused.error);
     (outcome, then(image, &decided.records))
 }
@@ -118,7 +119,7 @@ fn what_is_no_assignment_changes_nothing() {
     let fitness = ClusterFitness { image: &image, in_zookeeper: None };
     for (topic, number) in [("nobody", 0), ("orders", 7)] {
         let wanted = PartitionReassignment { topic: topic.into(), partition: PartitionId(number), target: None };
-        let decided = reassign(&fitness, &[wanted], false);
+        let decided = reassign(&fitness, &[wanted], false, &NoReview);
         assert_eq!(decided.answer[0].as_ref().unwrap_err().error, KafkaError::UnknownTopicOrPartition);
     }
 }

@@ -1,6 +1,7 @@
 use metadata_core::record::ZkMigrationState;
 
 use super::*;
+use crate::review::NoReview;
 use crate::testkit::{image, then};
 
 fn upsert(user: &str) -> ScramUpsertion {
@@ -29,11 +30,11 @@ fn keys_are_those_of_the_rfc() {
 #[test]
 fn credentials_come_change_and_go() {
     let empty = image(ZkMigrationState::Migration, []);
-    let made = alter(&empty, &[], &[upsert("alice"), upsert("bob")]);
+    let made = alter(&empty, &[], &[upsert("alice"), upsert("bob")], &NoReview);
     assert!(made.answer.values().all(Result::is_ok), "{:?}", made.answer);
     let two = then(&empty, &made.records);
     let other = ScramUpsertion { iterations: 8192, ..upsert("bob") };
-    let changed = alter(&two, &[delete("alice")], &[other]);
+    let changed = alter(&two, &[delete("alice")], &[other], &NoReview);
     let one = then(&two, &changed.records);
     assert_eq!(one.scram().len(), 1);
     assert_eq!(one.scram()[&credential_key("bob", ScramMechanism::Sha256)].iterations, 8192);
@@ -54,11 +55,11 @@ fn what_can_not_be_changes_nothing_and_keeps_no_other_from_being_changed() {
     ];
     for (at, (bad, error)) in table.into_iter().enumerate() {
         let user = bad.user.clone();
-        let decided = alter(&empty, &[], &[bad, upsert("good")]);
+        let decided = alter(&empty, &[], &[bad, upsert("good")], &NoReview);
         assert_eq!(decided.answer[&user].as_ref().unwrap_err().error, error, "row {at}");
         assert_eq!((decided.records.len(), &decided.answer["good"]), (1, &Ok(())), "row {at}");
     }
-    let missing = alter(&empty, &[delete("nobody")], &[]);
+    let missing = alter(&empty, &[delete("nobody")], &[], &NoReview);
     assert_eq!(missing.answer["nobody"].as_ref().unwrap_err().error, ResourceNotFound);
 }
 
@@ -66,7 +67,7 @@ fn what_can_not_be_changes_nothing_and_keeps_no_other_from_being_changed() {
 #[test]
 fn the_first_error_of_a_user_stands_and_two_changes_are_one_too_many() {
     let empty = image(ZkMigrationState::Migration, []);
-    let there = then(&empty, &alter(&empty, &[], &[upsert("a")]).records);
+    let there = then(&empty, &alter(&empty, &[], &[upsert("a")], &NoReview).records);
     let unknown = |user: &str| ScramDeletion { mechanism: 9, ..delete(user) };
     let few = ScramUpsertion { iterations: 1, ..upsert("a") };
     use KafkaError::*;
@@ -79,7 +80,7 @@ fn the_first_error_of_a_user_stands_and_two_changes_are_one_too_many() {
         (&[delete("a")], &[few], "a", DuplicateResource),
     ];
     for (at, (deletions, upsertions, user, error)) in table.into_iter().enumerate() {
-        let decided = alter(&there, deletions, upsertions);
+        let decided = alter(&there, deletions, upsertions, &NoReview);
         assert_eq!(decided.answer[user].as_ref().unwrap_err().error, error, "row {at}");
         assert_eq!((decided.answer.len(), decided.records.len()), (1, 0), "row {at}");
     }
@@ -88,7 +89,7 @@ fn the_first_error_of_a_user_stands_and_two_changes_are_one_too_many() {
 #[test]
 fn a_salted_password_may_have_any_length() {
     let short = ScramUpsertion { salted_password: b"saltedPassword".to_vec(), ..upsert("a") };
-    assert_eq!(alter(&image(ZkMigrationState::Migration, []), &[], &[short]).answer["a"], Ok(()));
+    assert_eq!(alter(&image(ZkMigrationState::Migration, []), &[], &[short], &NoReview).answer["a"], Ok(()));
 }
 
 #[test]

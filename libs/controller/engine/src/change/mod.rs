@@ -23,6 +23,7 @@ use decisions::elect_leaders::{ElectionType, elect_leaders};
 use decisions::elections::ClusterFitness;
 use decisions::mutation_quota::charge_nothing;
 use decisions::reassign::{PartitionReassignment, reassign};
+use decisions::review::DecisionReview;
 use decisions::{ControllerResult, acls, alter_configs, quotas, scram as credentials};
 use diagnostics::counted;
 use kafka_common::{ApiError, KafkaError};
@@ -177,12 +178,11 @@ pub struct ChangeContext<'a> {
     pub fresh_id: Uuid,
 }
 
-/// Decides which records `change` needs, and describes the change in a sentence without secrets. `check_topic_name`
-/// refuses the name of a deleted topic of which brokers still have replicas.
+/// Decides which records `change` needs, and describes the change in a sentence without secrets.
 pub fn decide(
     change: &MetadataChange,
     context: &ChangeContext<'_>,
-    check_topic_name: impl Fn(&str) -> Result<(), ApiError>,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<Result<String, ApiError>> {
     let ChangeContext { fitness, rules, serves, fresh_id } = context;
     let image = fitness.image;
@@ -198,7 +198,7 @@ pub fn decide(
                 configs: configs.collect(),
             };
             summarize_single_outcome(
-                create_topics(fitness, &rules.topics, &[wanted], &charge_nothing, check_topic_name),
+                create_topics(fitness, &rules.topics, &[wanted], &charge_nothing, review),
                 |topic| {
                     format!("topic {name} created with {}, id {}", counted(topic.partitions, "partition"), topic.id)
                 },
@@ -208,14 +208,14 @@ pub fn decide(
             refused(KafkaError::TopicDeletionDisabled, "delete.topic.enable is false")
         }
         MetadataChange::DeleteTopic { name } => match image.topics().id(name) {
-            Some(id) => summarize_single_outcome(delete_topics(image, &[id], &charge_nothing), |()| {
+            Some(id) => summarize_single_outcome(delete_topics(image, &[id], &charge_nothing, review), |()| {
                 format!("topic {name} deleted")
             }),
             None => refused(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")),
         },
         MetadataChange::AddPartitions { name, total } => {
             let wanted = NewPartitions { name: name.clone(), total: *total, assignments: None };
-            summarize_single_outcome(create_partitions(fitness, &[wanted], &charge_nothing), |()| {
+            summarize_single_outcome(create_partitions(fitness, &[wanted], &charge_nothing, review), |()| {
                 format!("topic {name} now has {}", counted(*total, "partition"))
             })
         }
@@ -223,7 +223,7 @@ pub fn decide(
             let target = Some(replicas.iter().copied().map(NodeId).collect());
             let wanted = PartitionReassignment { topic: name.clone(), partition: PartitionId(*partition), target };
             let ids: Vec<_> = replicas.iter().map(ToString::to_string).collect();
-            summarize_single_outcome(reassign(fitness, &[wanted], rules.unclean_elections.by_default), |()| {
+            summarize_single_outcome(reassign(fitness, &[wanted], rules.unclean_elections.by_default, review), |()| {
                 format!("partition {partition} of topic {name} moves to {}", ids.join(", "))
             })
         }
@@ -242,6 +242,7 @@ pub fn decide(
                 resource,
                 ops.collect(),
                 &format!("{resource} now has {}", join_keys(values.keys())),
+                review,
             )
         }
         MetadataChange::DeleteConfigs { resource, keys } => {
@@ -251,18 +252,19 @@ pub fn decide(
                 resource,
                 ops.collect(),
                 &format!("{resource} no longer has {} of its own", join_keys(keys)),
+                review,
             )
         }
         MetadataChange::SetQuotas { owner, values } => {
             let wanted = owner.alteration(values.iter().map(|(key, value)| (key.clone(), Some(*value))));
             let shown: Vec<_> = values.iter().map(|(key, value)| format!("{key}={value}")).collect();
-            summarize_single_outcome(quotas::alter(image, &[wanted]), |()| {
+            summarize_single_outcome(quotas::alter(image, &[wanted], review), |()| {
                 format!("{owner} now has {}", shown.join(", "))
             })
         }
         MetadataChange::DeleteQuotas { owner, keys } => {
             let wanted = owner.alteration(keys.iter().map(|key| (key.clone(), None)));
-            summarize_single_outcome(quotas::alter(image, &[wanted]), |()| {
+            summarize_single_outcome(quotas::alter(image, &[wanted], review), |()| {
                 format!("{owner} no longer has {}", join_keys(keys))
             })
         }
@@ -275,22 +277,25 @@ pub fn decide(
             )
         }
         MetadataChange::AddAcl(entry) => {
-            summarize_single_outcome(acls::create(image, &[(AclId(*fresh_id), entry.to_image_entry())]), |()| {
+            summarize_single_outcome(acls::create(image, &[(AclId(*fresh_id), entry.to_image_entry())], review), |()| {
                 format!("entry added: {entry}")
             })
         }
         MetadataChange::RemoveAcl(entry) => {
-            summarize_single_outcome(acls::delete(image, &[entry.filter()]), |_| format!("entry removed: {entry}"))
+            summarize_single_outcome(acls::delete(image, &[entry.filter()], review), |_| {
+                format!("entry removed: {entry}")
+            })
         }
         MetadataChange::SetScram { user, mechanism, password } => decide_scram_change(
             image,
             &[],
             &[password.upsertion(user, *mechanism)],
             format!("{user} now has a {mechanism} credential"),
+            review,
         ),
         MetadataChange::DeleteScram { user, mechanism } => {
             let wanted = credentials::ScramDeletion { user: user.clone(), mechanism: *mechanism as i8 };
-            decide_scram_change(image, &[wanted], &[], format!("{user} no longer has a {mechanism} credential"))
+            decide_scram_change(image, &[wanted], &[], format!("{user} no longer has a {mechanism} credential"), review)
         }
     };
 
@@ -319,10 +324,11 @@ fn decide_config_change(
     resource: &ConfigTarget,
     ops: Vec<(String, ConfigOp)>,
     summary: &str,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<Result<String, ApiError>> {
     let wanted = alter_configs::ConfigAlteration { resource: resource.to_config_resource(), ops, replaces_all: false };
     let AdminOptions { topics, controllers, .. } = context.rules;
-    summarize_single_outcome(alter_configs(context.fitness.image, topics, controllers, &[wanted]), |()| {
+    summarize_single_outcome(alter_configs(context.fitness.image, topics, controllers, &[wanted], review), |()| {
         summary.to_owned()
     })
 }
@@ -332,8 +338,9 @@ fn decide_scram_change(
     deletions: &[credentials::ScramDeletion],
     upsertions: &[credentials::ScramUpsertion],
     summary: String,
+    review: &dyn DecisionReview,
 ) -> ControllerResult<Result<String, ApiError>> {
-    let ControllerResult { records, answer } = credentials::alter(image, deletions, upsertions);
+    let ControllerResult { records, answer } = credentials::alter(image, deletions, upsertions, review);
     summarize_single_outcome(ControllerResult { records, answer: answer.into_values().collect() }, |()| summary)
 }
 

@@ -1,6 +1,7 @@
 //! The records of each change. The rules themselves are tested where they are: in `decisions`.
 
 use decisions::authorize::AclAuthorizer;
+use decisions::review::NoReview;
 use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, LeaderEpoch, Offset, PartitionEpoch, Position, TimestampMs};
 use metadata_core::image::MetadataDelta;
 use metadata_core::metadata_version::MetadataVersion;
@@ -54,7 +55,7 @@ fn on(
     rules: &AdminOptions,
 ) -> ControllerResult<Result<String, ApiError>> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
-    decide(change, &ChangeContext { fitness, rules, serves: true, fresh_id: FRESH }, |_| Ok(()))
+    decide(change, &ChangeContext { fitness, rules, serves: true, fresh_id: FRESH }, &NoReview)
 }
 
 fn with_authorizer() -> AdminOptions {
@@ -200,7 +201,7 @@ fn a_controllers_settings_hold_here_too() {
     let rehearsed = decide(
         &MetadataChange::AddAcl(acl()),
         &ChangeContext { fitness, rules: &rules, serves: false, fresh_id: FRESH },
-        |_| Ok(()),
+        &NoReview,
     );
     assert!(rehearsed.answer.is_ok(), "no authorizer is needed in a rehearsal");
 }

@@ -49,28 +49,32 @@ impl MetricFamily {
 struct MetricCollector(Vec<MetricFamily>);
 
 impl Collector for MetricCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for MetricFamily { name, help, is_counter, values } in self.0.iter().filter(|family| !family.values.is_empty())
-        {
-            let kind = if *is_counter { MetricType::Counter } else { MetricType::Gauge };
-            let mut metric = encoder.encode_descriptor(name, help, None, kind)?;
-            let encode = |metric: &mut MetricEncoder<'_>, value: &f64| {
-                if *is_counter {
-                    metric.encode_counter::<NoLabelSet, _, f64>(value, None)
-                } else {
-                    metric.encode_gauge(value)
-                }
-            };
-            for (labels, value) in values {
-                if labels.is_empty() {
-                    encode(&mut metric, value)?;
-                } else {
-                    encode(&mut metric.encode_family(labels)?, value)?;
-                }
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        encode_families(&self.0, encoder)
+    }
+}
+
+/// Writes the metrics that have values.
+pub(crate) fn encode_families(families: &[MetricFamily], mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+    for MetricFamily { name, help, is_counter, values } in families.iter().filter(|family| !family.values.is_empty()) {
+        let kind = if *is_counter { MetricType::Counter } else { MetricType::Gauge };
+        let mut metric = encoder.encode_descriptor(name, help, None, kind)?;
+        let encode = |metric: &mut MetricEncoder<'_>, value: &f64| {
+            if *is_counter {
+                metric.encode_counter::<NoLabelSet, _, f64>(value, None)
+            } else {
+                metric.encode_gauge(value)
+            }
+        };
+        for (labels, value) in values {
+            if labels.is_empty() {
+                encode(&mut metric, value)?;
+            } else {
+                encode(&mut metric.encode_family(labels)?, value)?;
             }
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// The metrics in the format that Prometheus reads.

@@ -59,7 +59,7 @@ impl Controller {
             return Ok(());
         }
         let decide = |image: &MetadataImage| Ok(ControllerResult { records: list_records(image), answer: () });
-        self.writer.write(WriteClass::Settings, decide).await.map_err(|error| {
+        self.writer.without_hooks().write(WriteClass::Settings, decide).await.map_err(|error| {
             let failure = Failure::failed(
                 "the log was not handed over, because some configs could not be rewritten for Kafka's controllers",
             )

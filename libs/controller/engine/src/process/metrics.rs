@@ -1,12 +1,17 @@
 //! A controller's values for monitoring.
 
+use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
 use metadata_core::record::ZkMigrationState;
 use migration::{MetadataType, NodeKind};
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Controller;
-use crate::monitoring::{MemberReading, MetadataCensus, MetricsReading, RaftRole, RateSample, RateWindow};
+use crate::monitoring::{
+    MemberReading, MetadataCensus, MetricFamily, MetricsReading, RaftRole, RateSample, RateWindow,
+};
 use crate::takeover_order::StoredOrder;
 
 /// What decides whether a controller governs the brokers.
@@ -28,15 +33,47 @@ impl ClusterRole {
     }
 }
 
+/// Reads a controller's metrics, and keeps the samples from which rates are calculated.
+#[derive(Debug)]
+pub(super) struct MetricsReader {
+    started: Instant,
+    rates: Mutex<RateWindow>,
+}
+
+impl MetricsReader {
+    /// A reader with a first sample.
+    pub(super) fn new(controller: &Controller) -> Self {
+        let reader = Self { started: Instant::now(), rates: Mutex::default() };
+        reader.sample(controller);
+        reader
+    }
+
+    /// Records the present totals.
+    pub(super) fn sample(&self, controller: &Controller) {
+        // Locked first, so that concurrent samples stay in order.
+        let mut rates = self.rates.lock();
+        rates.observe(self.started.elapsed(), controller.rate_sample());
+    }
+
+    /// The present metrics. A hand-over waits until `client` has seen the finalization.
+    pub(super) fn scrape(&self, controller: &Controller, client: IpAddr) -> Vec<MetricFamily> {
+        let rates = self.rates.lock().clone();
+        let reading = controller.read_metrics(&rates);
+        let is_finalized = reading.migration_state == ZkMigrationState::PostMigration.code();
+        controller.scrapers.record(client, is_finalized, Instant::now());
+        reading.families()
+    }
+}
+
 impl Controller {
     /// The totals so far, from which rates are calculated.
-    pub(super) fn rate_sample(&self) -> RateSample {
+    fn rate_sample(&self) -> RateSample {
         let log_end = self.log.extent().end_offset.0;
         RateSample { leads: self.watch().borrow().leadership.is_some(), log_end, commits: self.log.commits() }
     }
 
     /// The present values. This goes through every partition.
-    pub(super) fn read_metrics(&self, rates: &RateWindow) -> MetricsReading {
+    fn read_metrics(&self, rates: &RateWindow) -> MetricsReading {
         let quorum = self.log.quorum();
         let status = self.watch().borrow().clone();
         let image = self.log.image();

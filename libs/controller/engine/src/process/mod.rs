@@ -2,7 +2,9 @@
 //! outside knows [`Controller`].
 
 mod audition;
+mod collector;
 mod end;
+mod feed;
 mod hand_over;
 mod metrics;
 mod mirrors;
@@ -43,6 +45,7 @@ use tokio::task::JoinHandle;
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
+pub use self::collector::ControllerCollector;
 pub use self::end::ControllerEnd;
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
 pub use self::rollback::roll_back_on_disk;

@@ -15,15 +15,14 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use metadata_core::record::ZkMigrationState;
-use parking_lot::Mutex;
 use prometheus_client::encoding::prometheus_text;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::Controller;
+use super::metrics::MetricsReader;
 use crate::control::ProgressReporter;
-use crate::monitoring::RateWindow;
 use crate::monitoring::family::encode_metrics;
 
 /// How many connections are served at a time; a further one displaces another.
@@ -46,8 +45,7 @@ pub(super) struct MonitoringServer {
 
 struct MonitoringState {
     controller: Arc<Controller>,
-    started: Instant,
-    rates: Mutex<RateWindow>,
+    reader: MetricsReader,
     /// Held while the metrics are read, so that a flood of scrapes keeps only one core busy.
     reading_turn: Arc<tokio::sync::Mutex<()>>,
 }
@@ -61,9 +59,8 @@ impl MonitoringServer {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
         let state = Arc::new(MonitoringState {
+            reader: MetricsReader::new(&controller),
             controller,
-            started: Instant::now(),
-            rates: Mutex::default(),
             reading_turn: Arc::default(),
         });
         let mut running = JoinSet::new();
@@ -149,9 +146,8 @@ impl MonitoringState {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let now = ticks.tick().await;
-            let sample = self.controller.rate_sample();
-            self.rates.lock().observe(now.saturating_duration_since(self.started), sample);
+            ticks.tick().await;
+            self.reader.sample(&self.controller);
         }
     }
 
@@ -165,13 +161,9 @@ impl MonitoringState {
                 let turn = Arc::clone(&self.reading_turn).lock_owned().await;
                 let reading = tokio::task::spawn_blocking(move || {
                     let _turn = turn;
-                    let rates = self.rates.lock().clone();
-                    let reading = self.controller.read_metrics(&rates);
-                    let is_finalized = reading.migration_state == ZkMigrationState::PostMigration.code();
-                    self.controller.scrapers.record(client, is_finalized, Instant::now());
-                    reading
+                    self.reader.scrape(&self.controller, client)
                 });
-                match reading.await.ok().and_then(|reading| encode_metrics(reading.families()).ok()) {
+                match reading.await.ok().and_then(|families| encode_metrics(families).ok()) {
                     Some(metrics) => response(StatusCode::OK, prometheus_text::CONTENT_TYPE, metrics),
                     None => text_response(StatusCode::INTERNAL_SERVER_ERROR, "the metrics can't be written\n"),
                 }

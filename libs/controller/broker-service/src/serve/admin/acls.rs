@@ -3,11 +3,13 @@
 use decisions::acls;
 use decisions::acls::AclFilter;
 use decisions::elections::ClusterFitness;
+use decisions::review::DecisionReview;
 use kafka_common::KafkaError;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse};
 use kafka_wire::convert::text;
+use kafka_wire::server::RequestCaller;
 use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, ResourcePattern};
 
@@ -16,6 +18,7 @@ use super::{AdminService, code_and_message, generate_id};
 impl AdminService {
     pub(in crate::serve) async fn create_acls(
         &self,
+        caller: &RequestCaller,
         request: &CreateAclsRequest,
     ) -> Result<CreateAclsResponse, KafkaError> {
         self.require_authorizer()?;
@@ -35,8 +38,10 @@ impl AdminService {
             entries.push((AclId(generate_id()?), entry));
         }
 
-        let decide = |fitness: &ClusterFitness<'_>| Ok(acls::create(fitness.image, &entries));
-        let outcomes = self.write_settings(false, decide).await?;
+        let decide = |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| {
+            Ok(acls::create(fitness.image, &entries, review))
+        };
+        let outcomes = self.write_settings(caller, false, decide).await?;
 
         let result = |outcome| {
             let (code, message) = code_and_message(&outcome);
@@ -47,6 +52,7 @@ impl AdminService {
 
     pub(in crate::serve) async fn delete_acls(
         &self,
+        caller: &RequestCaller,
         request: &DeleteAclsRequest,
     ) -> Result<DeleteAclsResponse, KafkaError> {
         self.require_authorizer()?;
@@ -61,8 +67,10 @@ impl AdminService {
         });
         let filters: Vec<_> = filters.collect();
 
-        let decide = |fitness: &ClusterFitness<'_>| Ok(acls::delete(fitness.image, &filters));
-        let outcomes = self.write_settings(false, decide).await?;
+        let decide = |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| {
+            Ok(acls::delete(fitness.image, &filters, review))
+        };
+        let outcomes = self.write_settings(caller, false, decide).await?;
 
         let results = outcomes.into_iter().map(|outcome| {
             let (code, message) = code_and_message(&outcome);

@@ -3,6 +3,7 @@
 use decisions::alter_configs::{ConfigAlteration, ConfigOp, alter_configs};
 use decisions::authorize::{AclAction, Operation};
 use decisions::elections::ClusterFitness;
+use decisions::review::DecisionReview;
 use kafka_common::{ApiError, KafkaError};
 use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
@@ -88,8 +89,10 @@ impl AdminService {
 
         let topics = &self.topic_defaults();
         let controllers = &self.options.controllers;
-        let decide = |fitness: &ClusterFitness<'_>| Ok(alter_configs(fitness.image, topics, controllers, &allowed));
-        let mut outcomes = self.write_settings(validate_only, decide).await?.into_iter();
+        let decide = |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| {
+            Ok(alter_configs(fitness.image, topics, controllers, &allowed, review))
+        };
+        let mut outcomes = self.write_settings(caller, validate_only, decide).await?.into_iter();
 
         // `outcomes` covers only the allowed resources, so merge it with the refusals, in the order of the request.
         let outcome = |wanted: Result<ConfigAlteration, ApiError>| match wanted {

@@ -19,6 +19,7 @@ use decisions::create_topics::TopicDefaults;
 use decisions::elections::ClusterFitness;
 use decisions::features::UpgradeType;
 use decisions::named_users::NamedUsers;
+use decisions::review::DecisionReview;
 use decisions::tokens::{EXPIRY_CHECK_DEFAULT, TokenSettings, sweep};
 use decisions::{ControllerResult, features};
 use kafka_common::{ApiError, KafkaError};
@@ -42,7 +43,7 @@ use self::mutations::MutationBuckets;
 use super::now;
 use super::partitions::{UncleanElections, live_zk_mode_brokers};
 use crate::channel::DeliveryMonitor;
-use crate::write::{CommittedWrite, MetadataWriter};
+use crate::write::{CommittedWrite, MetadataWriter, WriteRequest};
 
 /// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -165,23 +166,25 @@ impl AdminService {
     /// Decides on settings, and writes the result unless the request is only validated.
     async fn write_settings<A>(
         &self,
+        caller: &RequestCaller,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
+        decide: impl Fn(&ClusterFitness<'_>, &dyn DecisionReview) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         // Validation does not need ZooKeeper.
         let class = if validate_only { WriteClass::Administrative } else { WriteClass::Settings };
-        Ok(self.write(class, i32::MAX, validate_only, decide).await?.answer)
+        Ok(self.write(caller, class, i32::MAX, validate_only, decide).await?.answer)
     }
 
     /// Decides on a change of topics or partitions, within the client's timeout, and writes it unless the request is
     /// only validated. Then waits briefly until brokers in ZooKeeper mode have the change.
     async fn write_within<A>(
         &self,
+        caller: &RequestCaller,
         timeout_ms: i32,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
+        decide: impl Fn(&ClusterFitness<'_>, &dyn DecisionReview) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
-        let written = self.write(WriteClass::Administrative, timeout_ms, validate_only, decide).await?;
+        let written = self.write(caller, WriteClass::Administrative, timeout_ms, validate_only, decide).await?;
         Ok(self.answer_after_delivery(written).await)
     }
 
@@ -198,23 +201,25 @@ impl AdminService {
 
     async fn write<A>(
         &self,
+        caller: &RequestCaller,
         class: WriteClass,
         timeout_ms: i32,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
+        decide: impl Fn(&ClusterFitness<'_>, &dyn DecisionReview) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, KafkaError> {
-        let decide = |image: &MetadataImage| {
+        let decide = |image: &MetadataImage, review: &dyn DecisionReview| {
             let in_zookeeper = live_zk_mode_brokers(&self.migration, image);
-            let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&in_zookeeper) })?;
-            let records = if validate_only { Vec::new() } else { decided.records };
-            Ok(ControllerResult { records, answer: decided.answer })
+            decide(&ClusterFitness { image, in_zookeeper: Some(&in_zookeeper) }, review)
         };
-        let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or_default());
-        self.writer.write_for_client(class, timeout, decide).await
+        let wait_max = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or_default());
+        self.writer
+            .write_for_client(WriteRequest { class, wait_max, caller: Some(caller), validate_only }, decide)
+            .await
     }
 
     pub(super) async fn update_features(
         &self,
+        caller: &RequestCaller,
         request: &UpdateFeaturesRequest,
         version: i16,
     ) -> Result<UpdateFeaturesResponse, KafkaError> {
@@ -239,12 +244,11 @@ impl AdminService {
             .into_iter()
             .map(|(id, announced)| (id, announced.map(|announced| announced.metadata_versions)))
             .collect();
-        let decide = |image: &MetadataImage| {
-            let decided = features::update(image, MetadataVersionRange::production(), &others, &wanted);
-            let records = if request.validate_only { Vec::new() } else { decided.records };
-            Ok(ControllerResult { records, answer: decided.answer })
+        let decide = |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| {
+            Ok(features::update(fitness.image, MetadataVersionRange::production(), &others, &wanted, review))
         };
-        let outcomes = self.writer.write(WriteClass::MetadataVersion, decide).await?;
+        let outcomes =
+            self.write(caller, WriteClass::MetadataVersion, i32::MAX, request.validate_only, decide).await?.answer;
 
         let results = request.feature_updates.iter().zip(outcomes).map(|(update, outcome)| {
             let (code, message) = code_and_message(&outcome);

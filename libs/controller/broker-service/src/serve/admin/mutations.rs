@@ -120,6 +120,7 @@ impl RequestQuota<'_> {
 #[cfg(test)]
 mod tests {
     use decisions::quotas::{QuotaAlteration, alter};
+    use decisions::review::NoReview;
     use decisions::testkit::{image, then};
     use kafka_common::KafkaPrincipal;
     use metadata_core::record::ZkMigrationState;
@@ -143,7 +144,7 @@ mod tests {
             entity: vec![("user".to_owned(), Some("ann".to_owned()))].into_iter().collect(),
             ops: vec![("controller_mutation_rate".to_owned(), Some(0.00002))],
         };
-        (then(&empty, &alter(&empty, &[slow]).records), MutationBuckets::new(Duration::from_secs(500_000)))
+        (then(&empty, &alter(&empty, &[slow], &NoReview).records), MutationBuckets::new(Duration::from_secs(500_000)))
     }
 
     #[test]

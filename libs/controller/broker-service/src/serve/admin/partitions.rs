@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use decisions::elect_leaders::{ElectionType, elect_leaders};
 use decisions::elections::ClusterFitness;
 use decisions::reassign::{PartitionReassignment, reassign};
+use decisions::review::DecisionReview;
 use kafka_common::{ApiError, KafkaError};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -18,6 +19,7 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 use kafka_wire::convert::{brokers, node, topic_name};
+use kafka_wire::server::RequestCaller;
 use metadata_core::id::PartitionId;
 use migration::gate::WriteClass;
 
@@ -26,6 +28,7 @@ use super::{AdminService, code_and_message};
 impl AdminService {
     pub(in crate::serve) async fn reassign(
         &self,
+        caller: &RequestCaller,
         request: &AlterPartitionReassignmentsRequest,
     ) -> Result<AlterPartitionReassignmentsResponse, KafkaError> {
         let mut wanted = Vec::new();
@@ -38,8 +41,9 @@ impl AdminService {
         }
 
         let unclean = self.options.unclean_elections.by_default;
-        let decide = |fitness: &ClusterFitness<'_>| Ok(reassign(fitness, &wanted, unclean));
-        let mut outcomes = self.write_within(request.timeout_ms, false, decide).await?.into_iter();
+        let decide =
+            |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| Ok(reassign(fitness, &wanted, unclean, review));
+        let mut outcomes = self.write_within(caller, request.timeout_ms, false, decide).await?.into_iter();
 
         let mut responses = Vec::new();
         for topic in &request.topics {
@@ -101,6 +105,7 @@ impl AdminService {
 
     pub(in crate::serve) async fn elect_leaders(
         &self,
+        caller: &RequestCaller,
         request: &ElectLeadersRequest,
     ) -> Result<ElectLeadersResponse, KafkaError> {
         let wanted = match request.election_type {
@@ -115,9 +120,10 @@ impl AdminService {
             partitions.map(|(topic, partition)| (topic, PartitionId(partition))).collect()
         });
 
-        let decide = |fitness: &ClusterFitness<'_>| Ok(elect_leaders(fitness, wanted, named.as_deref()));
+        let decide =
+            |fitness: &ClusterFitness<'_>, _: &dyn DecisionReview| Ok(elect_leaders(fitness, wanted, named.as_deref()));
         // Partitions may be unavailable, so an election must not wait for ZooKeeper to catch up, as other changes do.
-        let written = self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?;
+        let written = self.write(caller, WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?;
         let outcomes = self.answer_after_delivery(written).await;
 
         let mut results: Vec<ReplicaElectionResult> = Vec::new();

@@ -2,16 +2,19 @@
 
 use decisions::elections::ClusterFitness;
 use decisions::quotas::{QuotaAlteration, alter};
+use decisions::review::DecisionReview;
 use kafka_common::KafkaError;
 use kafka_protocol::messages::alter_client_quotas_request::OpData;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
+use kafka_wire::server::RequestCaller;
 
 use super::{AdminService, code_and_message};
 
 impl AdminService {
     pub(in crate::serve) async fn alter_quotas(
         &self,
+        caller: &RequestCaller,
         request: &AlterClientQuotasRequest,
     ) -> Result<AlterClientQuotasResponse, KafkaError> {
         let wanted: Vec<_> = request
@@ -27,8 +30,9 @@ impl AdminService {
             })
             .collect();
 
-        let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &wanted));
-        let outcomes = self.write_settings(request.validate_only, decide).await?;
+        let decide =
+            |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| Ok(alter(fitness.image, &wanted, review));
+        let outcomes = self.write_settings(caller, request.validate_only, decide).await?;
 
         let entries = request.entries.iter().zip(outcomes).map(|(entry, outcome)| {
             let (code, message) = code_and_message(&outcome);

@@ -1,17 +1,20 @@
 //! Changes SCRAM credentials.
 
 use decisions::elections::ClusterFitness;
+use decisions::review::DecisionReview;
 use decisions::scram::{ScramDeletion, ScramUpsertion, alter};
 use kafka_common::KafkaError;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use kafka_wire::convert::text;
+use kafka_wire::server::RequestCaller;
 
 use super::{AdminService, code_and_message};
 
 impl AdminService {
     pub(in crate::serve) async fn alter_scram(
         &self,
+        caller: &RequestCaller,
         request: &AlterUserScramCredentialsRequest,
     ) -> Result<AlterUserScramCredentialsResponse, KafkaError> {
         let deletions = request.deletions.iter();
@@ -30,8 +33,10 @@ impl AdminService {
             })
             .collect();
 
-        let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &deletions, &upsertions));
-        let outcomes = self.write_settings(false, decide).await?;
+        let decide = |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| {
+            Ok(alter(fitness.image, &deletions, &upsertions, review))
+        };
+        let outcomes = self.write_settings(caller, false, decide).await?;
 
         let results = outcomes.iter().map(|(user, outcome)| {
             let (code, message) = code_and_message(outcome);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use decisions::authorize::{AclAction, Operation, ResourceType};
 use decisions::elections::ClusterFitness;
+use decisions::review::DecisionReview;
 use decisions::tokens;
 use decisions::tokens::TokenRequest;
 use kafka_common::{KafkaError, KafkaPrincipal};
@@ -59,10 +60,10 @@ impl AdminService {
         };
         let token_id = generate_id()?.to_string();
         let now = now();
-        let decide = |fitness: &ClusterFitness<'_>| {
+        let decide = |fitness: &ClusterFitness<'_>, _: &dyn DecisionReview| {
             tokens::create(fitness.image, self.options.tokens.as_ref(), now, &token_id, &wanted)
         };
-        let created = self.write_settings(false, decide).await?;
+        let created = self.write_settings(caller, false, decide).await?;
 
         let response = match version {
             // Responses before version 3 can't hold the requester. Setting it would fail after the token was created.
@@ -88,11 +89,13 @@ impl AdminService {
     ) -> Result<RenewDelegationTokenResponse, KafkaError> {
         check_token_request_allowed(caller)?;
         let period = duration_from_millis(request.renew_period_ms).filter(|period| !period.is_zero());
-        let decide = |fitness: &ClusterFitness<'_>| {
+        // Read once, so that a repeated decision has the expiry that a policy has approved.
+        let now = now();
+        let decide = |fitness: &ClusterFitness<'_>, _: &dyn DecisionReview| {
             let settings = self.options.tokens.as_ref();
-            tokens::renew(fitness.image, settings, now(), &caller.principal, &request.hmac, period)
+            tokens::renew(fitness.image, settings, now, &caller.principal, &request.hmac, period)
         };
-        let expires = self.write_settings(false, decide).await?;
+        let expires = self.write_settings(caller, false, decide).await?;
         Ok(RenewDelegationTokenResponse::default().with_expiry_timestamp_ms(expires.0))
     }
 
@@ -103,11 +106,12 @@ impl AdminService {
     ) -> Result<ExpireDelegationTokenResponse, KafkaError> {
         check_token_request_allowed(caller)?;
         let period = duration_from_millis(request.expiry_time_period_ms);
-        let decide = |fitness: &ClusterFitness<'_>| {
+        let now = now();
+        let decide = |fitness: &ClusterFitness<'_>, _: &dyn DecisionReview| {
             let settings = self.options.tokens.as_ref();
-            tokens::expire(fitness.image, settings, now(), &caller.principal, &request.hmac, period)
+            tokens::expire(fitness.image, settings, now, &caller.principal, &request.hmac, period)
         };
-        let expires = self.write_settings(false, decide).await?;
+        let expires = self.write_settings(caller, false, decide).await?;
         Ok(ExpireDelegationTokenResponse::default().with_expiry_timestamp_ms(expires.0))
     }
 }

@@ -9,6 +9,7 @@ use decisions::create_partitions::NewPartitions;
 use decisions::create_topics::{CreatedTopic, NewTopic};
 use decisions::elections::ClusterFitness;
 use decisions::mutation_quota::MutationCharge;
+use decisions::review::DecisionReview;
 use decisions::{ControllerResult, create_partitions, create_topics, delete_topics};
 use kafka_common::{ApiError, KafkaError};
 use kafka_config::definitions::InheritedConfigs;
@@ -53,11 +54,10 @@ impl AdminService {
         // Give brokers a moment to delete earlier topics with these names. A name that stays taken is refused below.
         _ = tokio::time::timeout(DELIVERY_WAIT_MAX, deleted.wait_until_free(&names, &self.log.image())).await;
 
-        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
-            let check_name = |name: &str| self.writer.check_topic_name(name, fitness.image);
-            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, check_name)
+        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>, review: &dyn DecisionReview| {
+            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, review)
         };
-        let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
+        let outcomes = self.write_charged(caller, &quota, request.timeout_ms, request.validate_only, decide).await?;
 
         let denied =
             denied.into_iter().map(|topic| (topic.name.to_string(), Err(topic_denied(Operation::Create, &topic.name))));
@@ -122,10 +122,10 @@ impl AdminService {
 
         let knows_throttling_error = version >= 3;
         let quota = self.mutations.quota_for(&self.log.image(), caller, knows_throttling_error);
-        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
-            create_partitions::create_partitions(fitness, &wanted, charge)
+        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>, review: &dyn DecisionReview| {
+            create_partitions::create_partitions(fitness, &wanted, charge, review)
         };
-        let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
+        let outcomes = self.write_charged(caller, &quota, request.timeout_ms, request.validate_only, decide).await?;
         results.extend(wanted.iter().zip(&outcomes).map(|(growth, outcome)| result(&growth.name, outcome)));
         let response = CreatePartitionsResponse::default().with_throttle_time_ms(quota.throttle_time_ms());
         Ok(response.with_results(results))
@@ -155,10 +155,10 @@ impl AdminService {
 
         let knows_throttling_error = version >= 5;
         let quota = self.mutations.quota_for(&image, caller, knows_throttling_error);
-        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
-            delete_topics::delete_topics(fitness.image, &ids, charge)
+        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>, review: &dyn DecisionReview| {
+            delete_topics::delete_topics(fitness.image, &ids, charge, review)
         };
-        let outcomes = self.write_charged(&quota, request.timeout_ms, false, decide).await?;
+        let outcomes = self.write_charged(caller, &quota, request.timeout_ms, false, decide).await?;
 
         let result = |name: Option<TopicName>, id: Option<TopicId>, outcome: &Result<(), ApiError>| {
             let (code, message) = code_and_message(outcome);
@@ -187,16 +187,17 @@ impl AdminService {
     /// not charged.
     async fn write_charged<A>(
         &self,
+        caller: &RequestCaller,
         quota: &RequestQuota<'_>,
         timeout_ms: i32,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>, MutationCharge<'_>) -> ControllerResult<A>,
+        decide: impl Fn(&ClusterFitness<'_>, MutationCharge<'_>, &dyn DecisionReview) -> ControllerResult<A>,
     ) -> Result<A, KafkaError> {
-        let decide = |fitness: &ClusterFitness<'_>| {
+        let decide = |fitness: &ClusterFitness<'_>, review: &dyn DecisionReview| {
             quota.refund();
-            Ok(decide(fitness, &|partitions| quota.charge(partitions)))
+            Ok(decide(fitness, &|partitions| quota.charge(partitions), review))
         };
-        let written = self.write_within(timeout_ms, validate_only, decide).await;
+        let written = self.write_within(caller, timeout_ms, validate_only, decide).await;
         written.inspect_err(|_| quota.refund())
     }
 }

@@ -64,12 +64,17 @@ pub(crate) fn topic(name: &str, partitions: i32) -> CreateTopicsRequest {
 }
 
 pub(crate) async fn with_an_authorizer() -> TestController {
+    TestController::start_with(authorizing()).await
+}
+
+/// Options with tokens, and with an authorizer that allows `admin` and direct clients everything.
+pub(crate) fn authorizing() -> AdminOptions {
     let authorizer = AclAuthorizer {
         super_users: [KafkaPrincipal::user("admin"), KafkaPrincipal::anonymous()].into(),
         ..AclAuthorizer::default()
     };
     let tokens = Some(TokenSettings::new(*b"key"));
-    TestController::start_with(AdminOptions { authorizer: Some(authorizer), tokens, ..AdminOptions::default() }).await
+    AdminOptions { authorizer: Some(authorizer), tokens, ..AdminOptions::default() }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,6 +5,7 @@ mod client;
 #[cfg(feature = "fuzzing")]
 mod cost;
 mod forwarded;
+mod hooks;
 mod hostile;
 mod in_person;
 mod logins;

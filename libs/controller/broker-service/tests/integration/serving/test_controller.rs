@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use broker_registry::BrokerServiceKind;
 use broker_service::channel::DeliveryMonitor;
+use broker_service::hooks::WriteHooks;
 use broker_service::serve::{AdminOptions, AdvertisedListener, BrokerServer, ServeOptions};
 use broker_service::write::{MetadataWriter, WriteLocks};
 use decisions::authorize::AclAuthorizer;
@@ -23,6 +24,7 @@ use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::TransactionPart;
+use migration::feed::ChangeFeed;
 use migration::gate::{DivergenceBudget, Gate, LogPhase};
 use migration::{Migration, MigrationOptions};
 use store_kraft::{KraftLog, KraftLogOptions};
@@ -60,7 +62,7 @@ pub(crate) struct TestController {
     pub(crate) address: SocketAddr,
     pub(crate) observer: Arc<RecordingObserver>,
     gate: Gate,
-    _serving: BrokerServer,
+    pub(crate) serving: BrokerServer,
     _running: JoinSet<()>,
     _dir: tempfile::TempDir,
 }
@@ -71,23 +73,37 @@ impl TestController {
     }
 
     pub(crate) async fn start_with(admin: AdminOptions) -> Self {
-        Self::start_in(false, admin, ListenerSecurity::default(), SESSION).await
+        Self::start_with_hooks(admin, WriteHooks::default()).await
+    }
+
+    pub(crate) async fn start_with_hooks(admin: AdminOptions, hooks: WriteHooks) -> Self {
+        Self::start_in(false, admin, ListenerSecurity::default(), SESSION, hooks).await
     }
 
     /// A broker that is silent for this long is fenced.
     pub(crate) async fn start_with_session(broker_session: Duration) -> Self {
-        Self::start_in(false, AdminOptions::default(), ListenerSecurity::default(), broker_session).await
+        Self::start_in(
+            false,
+            AdminOptions::default(),
+            ListenerSecurity::default(),
+            broker_session,
+            WriteHooks::default(),
+        )
+        .await
     }
 
     /// Every client has to authenticate, and the authorizer decides what it may do.
     pub(crate) async fn start_guarded(users: PlainUsers, authorizer: AclAuthorizer, named_users: NamedUsers) -> Self {
         let admin = AdminOptions { authorizer: Some(authorizer), named_users, ..AdminOptions::default() };
-        Self::start_in(false, admin, ListenerSecurity::default().with_users(users), SESSION).await
+        Self::start_in(false, admin, ListenerSecurity::default().with_users(users), SESSION, WriteHooks::default())
+            .await
     }
 
     /// A controller that should migrate a cluster, and waits for its brokers: nothing has been copied yet.
     pub(crate) async fn start_before_the_copy() -> Self {
-        let served = Self::start_in(true, AdminOptions::default(), ListenerSecurity::default(), SESSION).await;
+        let served =
+            Self::start_in(true, AdminOptions::default(), ListenerSecurity::default(), SESSION, WriteHooks::default())
+                .await;
         served.until("the log waits", |image| image.zk_migration_state() == ZkMigrationState::PreMigration).await;
         served
     }
@@ -97,6 +113,7 @@ impl TestController {
         admin: AdminOptions,
         security: ListenerSecurity,
         broker_session: Duration,
+        hooks: WriteHooks,
     ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         KraftLog::format(dir.path(), OWN, CLUSTER, MetadataVersion::V3_9_IV0).unwrap();
@@ -135,14 +152,18 @@ impl TestController {
             oldest_release: Default::default(),
             answer_observer: Arc::<RecordingObserver>::clone(&observer),
         };
-        let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), WriteLocks::default());
+        let writer =
+            MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), WriteLocks::default()).with_hooks(hooks);
         let observed = Arc::<KraftLog>::clone(&log);
         let (serving, following) = BrokerServer::start(observed, handle, writer, "127.0.0.1:0", options).await.unwrap();
         running.spawn(following);
-        let served =
-            Self { log, address: serving.address, observer, gate, _serving: serving, _running: running, _dir: dir };
+        let served = Self { log, address: serving.address, observer, gate, serving, _running: running, _dir: dir };
         served.until("the log has its first records", |image| image.features().metadata_version().is_some()).await;
         served
+    }
+
+    pub(crate) fn feed_from_now(&self) -> ChangeFeed {
+        ChangeFeed::new(Arc::<KraftLog>::downgrade(&self.log), self.log.extent().end_offset.0)
     }
 
     pub(crate) async fn client(&self) -> Client {
