@@ -3,7 +3,9 @@
 
 mod audition;
 mod check;
+mod collector;
 mod end;
+mod feed;
 mod hand_over;
 mod host;
 mod metrics;
@@ -48,6 +50,7 @@ use tokio::sync::watch;
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
+pub use self::collector::ControllerCollector;
 pub use self::end::ControllerEnd;
 use self::end::{LifeStage, MigrationTask};
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
