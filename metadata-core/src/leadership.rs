@@ -47,8 +47,6 @@ impl ZkWatermark {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum StoreFence {
-    /// The log's own epoch: an append under an older one is refused.
-    KraftEpoch,
     /// ZooKeeper's version check of `/controller_epoch`.
     ZooKeeper(ZkClaim),
     /// What another store checks, as a number that only it understands, for example a lease, a revision, or the version

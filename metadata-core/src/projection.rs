@@ -64,8 +64,7 @@ pub trait StoreProjection: Send + Sync {
     /// has counted nothing as compared, unless the image is empty.
     ///
     /// An image that was built from the store's own load must compare as equal, even before the first full sync. That
-    /// is how a migration confirms its copy, unless the store [checks its
-    /// loads](crate::store::StoreCapability::checks_loads).
+    /// is how a migration confirms its copy. Only [ZooKeeper](crate::store::StoreCapability::checks_loads) is exempt.
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`. A malformed entity is a difference, not an error.

@@ -1,6 +1,6 @@
 //! The port through which metadata is stored: [`MetadataStore`], and [`StoreWriter`] for the holder of a claim on it.
 //!
-//! A store holds the metadata as of a [`Position`] of the log. It may be the log itself, or a projection of it, like
+//! A store holds the metadata as of a [`Position`] of the log. It is a projection of the log, like
 //! ZooKeeper during a migration. The suite in `metadata_core::contract` (feature `contract`) checks the promises of
 //! each method, and any backend can run it.
 
@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use crate::error::{Error, Result};
 use crate::id::{Offset, Position, ProducerId};
 use crate::image::MetadataImage;
-use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, StoreLeadership};
+use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, StoreFence, StoreLeadership};
 use crate::producer_ids::ReservedRange;
 use crate::record::VersionedRecord;
 
@@ -36,7 +36,8 @@ pub struct StoreCapability {
     /// Whether brokers register in this store, and lose their controller when it is claimed. Then a migration must watch them.
     pub has_brokers: bool,
     /// Whether a [`MetadataStore::load`] that succeeds is certain to be complete, because the store lists its entities and fails
-    /// unless it gets an answer for each. Otherwise a migration compares its copy with the store, which reads everything again.
+    /// unless it gets an answer for each. This matters only for ZooKeeper, whose brokers have no controller during the copy: a
+    /// migration then counts its replicas, and does not read everything again. Any other store is compared with its copy, whatever this says.
     pub checks_loads: bool,
 }
 
@@ -89,6 +90,12 @@ impl StoreCapability {
         self
     }
 
+    /// Whether the copy that follows this claim needs no comparison: see [`Self::checks_loads`].
+    #[doc(hidden)]
+    pub fn trusts_load(&self, claimed: &ClaimGrant) -> bool {
+        self.checks_loads && matches!(claimed.leadership.fence, StoreFence::ZooKeeper(_))
+    }
+
     /// Sets [`Self::batches_in_flight_max`].
     #[must_use]
     pub fn with_batches_in_flight_max(mut self, batches: usize) -> Self {
@@ -136,7 +143,7 @@ pub enum TransactionPart {
 /// `after.position()`, both exclusive ends. Within a transaction each batch is based on the image after the previous
 /// one, while the store's position stays unchanged until the End.
 ///
-/// A batch is atomic in a log. A projection may need several writes for it, each of them checked. Readers can then see
+/// A store may need several writes for a batch, each of them checked. Readers can then see
 /// part of it for a while, and the store's position moves with the last write. If a writer stops in the middle of a
 /// batch, [`ClaimGrant::batch_end`] reports it and the next writer finishes it. A batch never stays incomplete for good,
 /// nor is it overtaken by a later one.
@@ -274,7 +281,7 @@ pub struct SyncReport {
 
 /// A place where the cluster's metadata is stored.
 ///
-/// Implementations: `store_zk::ZkStore`, and for logs the adapter [`LogStore`](crate::log::LogStore).
+/// Implementations: `store_zk::ZkStore`, `store_kraft::KraftStore` and `migration::rows::RowStore`.
 #[async_trait]
 pub trait MetadataStore: Send + Sync {
     /// Limits and supported features. Constant.
@@ -315,11 +322,11 @@ pub trait MetadataStore: Send + Sync {
     /// fences our own late writes.
     ///
     /// [`ClaimGrant::next`] is [`ClaimFollowUp::Copy`] exactly if `expected` is [`ExpectedContent::Nothing`]; the migration refuses
-    /// any other answer. Only a log differs: it always resumes.
+    /// any other answer.
     ///
     /// The claim is a single durable write: a claimant that dies right after it remains the holder until a newer leader
     /// claims. From then on only the writer of this claim moves [`ClaimGrant::position`]. A store that was never claimed
-    /// can be claimed too. In a log the election is the claim, and nothing is written. Kafka:
+    /// can be claimed too. Kafka:
     /// `KafkaZkClient.tryRegisterKRaftControllerAsActiveController`.
     ///
     /// # Errors
@@ -338,6 +345,16 @@ pub trait MetadataStore: Send + Sync {
     /// `Invalid`: the claim does not belong to this store, or is not the last one made on it. A store need not check that
     /// here, because each write with such a claim must fail with `ControllerFenced`.
     async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>>;
+
+    /// Records durably that this store is a mirror of the log with this name, unless it is one already. A mirror calls it before each
+    /// claim. Returns `false` if the store keeps no such record, which is the default. A mirror then judges by the store's position and
+    /// content, and refuses the store if in doubt. A store that wraps another must forward this call.
+    ///
+    /// # Errors
+    /// `Invalid`, not applied: the store is a mirror of another log, or is none and is not empty. Otherwise as for [`Self::claim`].
+    async fn dedicate(&self, _log: &str) -> Result<bool> {
+        Ok(false)
+    }
 }
 
 /// Writes batches, in order, many in flight.

@@ -6,7 +6,7 @@
 //! ZooKeeper claim still holds: if a broker had become controller in the meantime, the records read could mix two
 //! states of the metadata.
 //!
-//! Unless a store checks its loads itself, what it has returned is also kept as an image, and compared with the store before End.
+//! What the store has returned is checked against a second reading before End, because the full sync that follows would delete the rest.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +19,7 @@ use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, VersionedRecord, ZkMigrationState,
 };
-use metadata_core::store::{MetadataStore, RecordSink, StoreWriter, TransactionPart, WriteReceipt};
+use metadata_core::store::{ClaimGrant, MetadataStore, RecordSink, StoreWriter, TransactionPart, WriteReceipt};
 use tokio::sync::watch;
 
 use crate::store_answers::{CopyCheck, LoadedContent};
@@ -41,7 +41,7 @@ pub struct CopyProgress {
     pub batches: u32,
 }
 
-/// Copies everything that `zookeeper` holds into the log, under `epoch`. Returns the log's position afterwards.
+/// Copies everything that `zookeeper` holds into the log, in the epoch of its claim. Returns the log's position afterwards.
 ///
 /// # Errors
 /// Returns the error that stopped the copy. The transaction is then not ended, so none of it is or ever will be
@@ -51,15 +51,15 @@ pub(crate) async fn copy(
     log: &dyn MetadataLog,
     zookeeper: &dyn MetadataStore,
     writer: &mut dyn StoreWriter,
-    epoch: KRaftLeaderEpoch,
+    claimed: &ClaimGrant,
     progress: &watch::Sender<CopyProgress>,
     check: &CopyCheck,
 ) -> Result<Position> {
     progress.send_replace(CopyProgress::default());
-    let loaded = if zookeeper.capability().checks_loads { None } else { Some(LoadedContent::new()) };
+    let loaded = Some(check.begin(zookeeper.capability().trusts_load(claimed)).await?);
     let mut sink = LogAppender {
         log,
-        epoch,
+        epoch: claimed.leadership.kraft.epoch,
         chunker: AppendChunker::default(),
         in_flight: VecDeque::new(),
         batches: 0,
@@ -125,7 +125,7 @@ struct LogAppender<'a> {
     chunker: AppendChunker,
     in_flight: VecDeque<WriteReceipt>,
     batches: u32,
-    /// The records loaded so far; `None` unless a load is running that must be compared with the store afterwards.
+    /// The records loaded so far; `None` once the load has ended.
     loaded: Option<LoadedContent>,
     progress: &'a watch::Sender<CopyProgress>,
 }

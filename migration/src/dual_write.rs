@@ -1,7 +1,8 @@
 //! Dual-write: every change in the log is also written to ZooKeeper, in the order of the log, with many batches in
 //! flight.
 //!
-//! The log is the truth and is ahead; ZooKeeper follows. How far it is behind is the position lag.
+//! The log is the truth and is ahead; ZooKeeper follows. How far it is behind is the position lag. Each
+//! [mirror](crate::mirror) has a dual writer too.
 
 #![expect(clippy::disallowed_methods, reason = "an idle claim is confirmed at intervals")]
 
@@ -14,11 +15,12 @@ use futures::FutureExt as _;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
+use metadata_core::leadership::{ClaimFollowUp, KraftLeadership};
 use metadata_core::log::{AppendChunker, AppendRequest, LogBatch, MetadataLog, in_transaction};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
-use metadata_core::store::{MetadataBatch, StoreWriter, TransactionPart, WriteReceipt};
+use metadata_core::store::{ClaimGrant, MetadataBatch, StoreWriter, TransactionPart, WriteReceipt};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -179,6 +181,9 @@ const APPEND_ATTEMPTS_MAX: u32 = 50;
 /// take these records, and brokers may report ISR changes all the time.
 const IMPORT_ATTEMPTS_MAX: u32 = 1000;
 
+/// The most batches that a mirror may leave unanswered, whatever its store says, because each of them keeps an image in memory.
+const MIRROR_BATCHES_IN_FLIGHT_MAX: usize = 64;
+
 /// Follows the log from the store's position on.
 pub(crate) struct DualWriter {
     log: Arc<dyn MetadataLog>,
@@ -199,6 +204,8 @@ pub(crate) struct DualWriter {
     deleted_topics: DeletedTopics,
     /// Topics that brokers have created, and that stay out of the log while a deleted one of that name may still be served.
     postponed_topics: BTreeSet<String>,
+    /// Whether the store is a mirror.
+    is_mirror: bool,
 }
 
 struct InFlightBatch {
@@ -220,6 +227,7 @@ impl DualWriter {
         acknowledged_image: AcknowledgedImage,
     ) -> Self {
         let acknowledged = image.position();
+        let batch_end = batch_end.filter(|end| *end > acknowledged.end_offset);
         let shares_settings = writer.shared_settings().is_some();
         progress.send_replace(DualWriteProgress { acknowledged, shares_settings, ..DualWriteProgress::default() });
         acknowledged_image.keep(image.clone());
@@ -238,7 +246,13 @@ impl DualWriter {
             first_configs: None,
             deleted_topics: DeletedTopics::default(),
             postponed_topics: BTreeSet::new(),
+            is_mirror: false,
         }
+    }
+
+    /// Writes to a mirror. The log keeps no records for it, because it has only one hold, which is the migration's.
+    pub(crate) fn for_mirror(self) -> Self {
+        Self { is_mirror: true, ..self }
     }
 
     /// Sets the deleted topics, which must not be confused with new ones that brokers create.
@@ -395,6 +409,10 @@ impl DualWriter {
         }
 
         for batch in self.merge(batches)? {
+            while self.is_mirror && self.in_flight.len() >= MIRROR_BATCHES_IN_FLIGHT_MAX {
+                let answer = wait_for_answer(&mut self.in_flight).await;
+                self.acknowledge(answer)?;
+            }
             self.writer.wait_until_ready().await?;
             self.submit(batch);
         }
@@ -613,7 +631,7 @@ impl DualWriter {
         if position != self.before.position() {
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
-                format!("ZooKeeper is at {position}, expected {}", self.before.position()),
+                format!("the store is at {position}, expected {}", self.before.position()),
             ));
         }
         self.progress.send_if_modified(|progress| !std::mem::replace(&mut progress.confirmed, true));
@@ -694,18 +712,20 @@ impl DualWriter {
         if answer.after.position() == position {
             self.acknowledged_image.keep(answer.after);
         }
-        self.log.hold(position.end_offset);
+        if !self.is_mirror {
+            self.log.hold(position.end_offset);
+        }
         Ok(())
     }
 }
 
 /// The error for a log that another leader writes now.
-pub(crate) fn newer_leader_error(newer: KRaftLeaderEpoch, ours: KRaftLeaderEpoch) -> Error {
+fn newer_leader_error(newer: KRaftLeaderEpoch, ours: KRaftLeaderEpoch) -> Error {
     Error::not_applied(
         ErrorKind::ControllerFenced,
         format!(
-            "the metadata log is in epoch {newer}, but this controller led in epoch {ours}: another leader writes to \
-             ZooKeeper now"
+            "the metadata log is in epoch {newer}, but this controller led in epoch {ours}: another leader writes \
+             now"
         ),
     )
 }
@@ -764,9 +784,39 @@ async fn wait_for_foreign_write(writer: &mut dyn StoreWriter) {
     }
 }
 
+/// The image at the log's end. Fails if the log has records of a newer epoch, because only the newer leader may
+/// claim a store with them, or sync them.
+pub(crate) async fn read_image_of(log: &dyn MetadataLog, leadership: KraftLeadership) -> Result<MetadataImage> {
+    log.end().await?;
+    let image = log.image();
+    let newest = image.position().epoch;
+    if newest > leadership.epoch { Err(newer_leader_error(newest, leadership.epoch)) } else { Ok(image) }
+}
+
+/// The image from which dual-write resumes after this claim; `None` if it does not resume. Without an image at the claimed position
+/// the changes since then can't be computed, so `claimed` is then changed to ask for a full sync.
+pub(crate) async fn find_resume_image(
+    log: &dyn MetadataLog,
+    acknowledged: &AcknowledgedImage,
+    claimed: &mut ClaimGrant,
+) -> Result<Option<MetadataImage>> {
+    if claimed.next != ClaimFollowUp::Resume {
+        return Ok(None);
+    }
+    let image = match acknowledged.image_at(claimed.position) {
+        Some(image) if has_records_after(log, claimed.position).await? => Some(image),
+        _ => rebuild_image_at(log, claimed.position).await?,
+    };
+    if image.is_none() {
+        claimed.next = ClaimFollowUp::FullSync;
+        claimed.batch_end = None;
+    }
+    Ok(image)
+}
+
 /// Whether the log still has the records after this position. A controller that was behind and received a snapshot has
 /// a log that begins later.
-pub(crate) async fn has_records_after(log: &dyn MetadataLog, position: Position) -> Result<bool> {
+async fn has_records_after(log: &dyn MetadataLog, position: Position) -> Result<bool> {
     match log.read(position.end_offset, 1).await {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == ErrorKind::Conflict => Ok(false),

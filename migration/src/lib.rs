@@ -1,7 +1,8 @@
 //! The migration of a Kafka cluster's metadata from ZooKeeper to KRaft (KIP-866), as a library for controllers.
 //!
 //! - [`Migration`] runs it, and [`MigrationHandle`] shows its [`MigrationStatus`], pauses it, or finalizes it.
-//! - [`store`] has all that it takes to write a store, and [`log`] all that it takes to write a log.
+//! - [`rows`] makes a store of any table of keys and values, and [`mirror`] has the status of stores that only follow the log.
+//! - [`store`] has all that it takes to write any other store, and [`log`] all that it takes to write a log.
 //! - [`gate`] holds changes back while the store lags; [`finalization`] and [`rollback`] are the two ways to end.
 //! - [`propagate`] plans the requests to brokers in ZooKeeper mode.
 //!
@@ -38,6 +39,8 @@
 
 mod authority;
 mod builder;
+#[doc(hidden)]
+pub mod conditional;
 pub mod copy;
 #[doc(hidden)]
 pub mod driver;
@@ -49,6 +52,7 @@ mod fixed_voters;
 pub mod gate;
 pub mod log;
 mod metadata_type;
+pub mod mirror;
 mod ports;
 pub mod propagate;
 #[doc(hidden)]
@@ -56,11 +60,13 @@ pub mod registrar;
 mod replay;
 mod resignation;
 pub mod rollback;
+pub mod rows;
 mod runner;
 mod shared_settings;
 mod status;
 pub mod store;
 mod store_answers;
+mod time_limit;
 mod wait_cause;
 
 pub use authority::LeaderAuthority;

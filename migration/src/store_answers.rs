@@ -1,16 +1,20 @@
 //! Checks what a store says against what the driver knows itself. A store may be a plug-in, and what follows its answer
 //! can't be undone: a full sync from a log that has copied nothing would delete all of its metadata.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use async_trait::async_trait;
+use metadata_core::brokers::AssignedReplicas;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::foreign_text::PrintableText;
-use metadata_core::id::{Position, TimestampMs};
+use metadata_core::id::{NodeId, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage, ReplayError};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::projection::StoreProjection;
-use metadata_core::record::VersionedRecord;
+use metadata_core::record::{MetadataRecord, VersionedRecord};
+use metadata_core::store::{MetadataStore, RecordSink};
 
 /// Checks that the store asks for the copy if and only if the log has copied nothing.
 ///
@@ -31,25 +35,68 @@ pub(crate) fn check_claim_follow_up(expected: &ExpectedContent, next: ClaimFollo
     Err(Error::not_applied(ErrorKind::Invalid, message))
 }
 
+/// Checks that a store holds no metadata. Its load is ended at the first record.
+///
+/// # Errors
+/// `Invalid`: it holds some. Or the error of the load.
+pub(crate) async fn check_empty(store: &dyn MetadataStore) -> Result<()> {
+    let mut sink = RefusingSink { has_refused: false };
+    let loaded = store.load(&mut sink).await;
+    // Decided here, because a faulty store may swallow the sink's error.
+    if sink.has_refused {
+        let message = format!("the store `{}` holds metadata that this log has not written", store.capability().name);
+        return Err(Error::not_applied(ErrorKind::Invalid, message));
+    }
+    loaded.map(drop)
+}
+
+struct RefusingSink {
+    has_refused: bool,
+}
+
+#[async_trait]
+impl RecordSink for RefusingSink {
+    async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
+        // These are not a cluster's metadata: a log has them from its start.
+        self.has_refused |= records.iter().any(|versioned| {
+            !matches!(versioned.record, MetadataRecord::FeatureLevel(_) | MetadataRecord::ZkMigrationState(_))
+        });
+        if self.has_refused { Err(Error::not_applied(ErrorKind::Invalid, "the store is not empty")) } else { Ok(()) }
+    }
+}
+
 /// How many copies in a row may differ from the store before the migration is blocked.
 const DIFFERING_COPIES_MAX: u32 = 5;
 
 /// How many of the entities that differ are named.
 const DIFFERENCES_NAMED: usize = 5;
 
-/// Compares what a copy has loaded with the store, because the full sync after the copy deletes whatever the copy has
-/// missed.
+/// Checks what a copy has loaded against a second reading of the store, so that the full sync after the copy deletes nothing that
+/// the copy has missed.
 pub(crate) struct CopyCheck {
     projection: Arc<dyn StoreProjection>,
+    assigned_replicas: Arc<dyn AssignedReplicas>,
     differing_copies: AtomicU32,
 }
 
 impl CopyCheck {
-    pub(crate) fn new(projection: Arc<dyn StoreProjection>) -> Self {
-        Self { projection, differing_copies: AtomicU32::new(0) }
+    pub(crate) fn new(projection: Arc<dyn StoreProjection>, assigned_replicas: Arc<dyn AssignedReplicas>) -> Self {
+        Self { projection, assigned_replicas, differing_copies: AtomicU32::new(0) }
     }
 
-    /// Checks that the store holds exactly the metadata in `loaded`. `position` is the position that the load returned.
+    /// Call this after the claim, and before the load.
+    ///
+    /// ZooKeeper is not compared as a whole, because that would double the time in which its brokers have no controller. Its first sync
+    /// deletes no settings, so it is enough to count the replicas. That is done first, because brokers may still create topics.
+    pub(crate) async fn begin(&self, is_load_trusted: bool) -> Result<LoadedContent> {
+        if !is_load_trusted {
+            return Ok(LoadedContent::Metadata(Ok(Box::new(MetadataDelta::new(&MetadataImage::empty())))));
+        }
+        let assigned = self.assigned_replicas.count_assigned_replicas().await?;
+        Ok(LoadedContent::MissingReplicas(assigned))
+    }
+
+    /// Checks that the load has missed nothing. `position` is the position that the load returned.
     ///
     /// # Errors
     /// `Unavailable` if they differ, so that the copy is made again, because the brokers have no controller until a
@@ -75,10 +122,16 @@ impl CopyCheck {
     }
 
     async fn find_difference(&self, loaded: LoadedContent, position: Position) -> Result<Option<String>> {
-        if let Some(error) = loaded.contradiction {
-            return Ok(Some(format!("the store has returned records that don't fit together ({error})")));
-        }
-        let image = loaded.delta.apply(position, TimestampMs(0));
+        let image = match loaded {
+            LoadedContent::Metadata(Ok(delta)) => delta.apply(position, TimestampMs(0)),
+            LoadedContent::Metadata(Err(error)) => {
+                return Ok(Some(format!("the store has returned records that don't fit together ({error})")));
+            }
+            LoadedContent::MissingReplicas(by_broker) => {
+                let missing: u64 = by_broker.values().sum();
+                return Ok((missing > 0).then(|| format!("the copy lacks {missing} of the replicas in the store")));
+            }
+        };
         let comparison = self.projection.compare(&image, DIFFERENCES_NAMED).await?;
         let total = comparison.total();
         if total.compared == 0 && !image.is_free_of_cluster_metadata() {
@@ -96,21 +149,31 @@ impl CopyCheck {
     }
 }
 
-/// The metadata that a load has returned so far.
-pub(crate) struct LoadedContent {
-    delta: MetadataDelta,
-    /// The first record that could not be replayed, for example a partition whose topic was missed.
-    contradiction: Option<ReplayError>,
+/// What a load has returned so far.
+pub(crate) enum LoadedContent {
+    /// All of it, or the first record that could not be replayed, for example a partition whose topic was missed.
+    Metadata(Result<Box<MetadataDelta>, ReplayError>),
+    /// For each broker, how many of its replicas it has not returned yet.
+    MissingReplicas(BTreeMap<NodeId, u64>),
 }
 
 impl LoadedContent {
-    pub(crate) fn new() -> Self {
-        Self { delta: MetadataDelta::new(&MetadataImage::empty()), contradiction: None }
-    }
-
     pub(crate) fn add(&mut self, records: &[VersionedRecord]) {
-        if self.contradiction.is_none() {
-            self.contradiction = self.delta.replay_all(records).err();
+        match self {
+            Self::Metadata(Ok(delta)) => {
+                if let Err(error) = delta.replay_all(records) {
+                    *self = Self::Metadata(Err(error));
+                }
+            }
+            Self::Metadata(Err(_)) => {}
+            Self::MissingReplicas(by_broker) => {
+                for versioned in records {
+                    let MetadataRecord::Partition(partition) = &versioned.record else { continue };
+                    for broker in &partition.replicas {
+                        by_broker.entry(*broker).and_modify(|missing| *missing = missing.saturating_sub(1));
+                    }
+                }
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 //! openraft, with a rebuildable sled cache.
 //!
 //! [`KraftLog`] implements the port [`metadata_core::log::MetadataLog`] for a quorum of one voter, which is the
-//! default, or of several: see [`PeerOptions`].
+//! default, or of several: see [`PeerOptions`]. [`KraftStore`] makes a [`metadata_core::store::MetadataStore`] of such a log.
 //!
 //! ```no_run
 //! use metadata_core::id::NodeId;
@@ -63,6 +63,7 @@ mod format;
 pub mod fuzzing;
 mod health;
 mod kraft_log;
+mod kraft_store;
 mod open;
 mod options;
 mod own_threads;
@@ -79,6 +80,7 @@ pub mod testkit;
 mod watermark;
 
 pub use kraft_log::{KraftLog, RecoveryReport};
+pub use kraft_store::KraftStore;
 #[cfg(feature = "tls")]
 pub use options::PeerTls;
 pub use options::{

@@ -12,7 +12,7 @@ use super::{BrokenPromise, ChangeWorkload, DeletableFamily, KraftOnly, StoreHarn
 use crate::error::{Error, ErrorKind, Result, WriteOutcome};
 use crate::id::{NodeId, Offset, Position, ProducerId, TimestampMs, TopicId};
 use crate::image::{AccessControlEntry, MetadataDelta, MetadataImage, ScramCredential};
-use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, LogExtent, StoreFence};
+use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, LogExtent};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{
     BeginTransactionRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
@@ -84,6 +84,8 @@ cases![
     a_store_ahead_of_the_log_is_not_claimed kills [AheadOfLogMayClaim],
     a_survey_says_what_a_claim_would_find_and_claims_nothing kills [SurveyClaims, SurveyOverlooksTheHolder],
     another_copy_of_the_log_does_not_claim kills [AnotherCopyMayClaim],
+    a_mirror_of_one_log_is_not_dedicated_to_another kills [DedicatedToAnyLog],
+    a_store_with_metadata_is_not_dedicated kills [DedicatedToAnyLog],
     a_barrier_settles_everything_submitted kills [BarrierDoesNotWait],
     dropping_receipts_cancels_nothing kills [DroppedReceiptCancels],
     after_a_barrier_no_outcome_is_open kills [UnknownLandsLater],
@@ -181,17 +183,6 @@ impl StoreFixture {
         let mut writer = store.open_writer(claimed).await.map_err(failed_step("writer"))?;
         let lossless = store.capability().lossless;
 
-        // A log has no full sync, so it is filled batch by batch.
-        if claimed.next == ClaimFollowUp::Resume {
-            let image = load_image(&*store).await?;
-            let mut fixture = Self { store: Arc::clone(&store), leadership, claimed, writer, image };
-            fixture.write(feature_records(lossless).to_vec()).await?;
-            for change in fixture.draw_changes(1, 20) {
-                fixture.write(change).await?;
-            }
-            return Ok(fixture);
-        }
-
         let image = draw_image(1, Position { epoch: leadership.epoch, end_offset: Offset(500) }, lossless)?;
         writer.full_sync(&image).await.map_err(failed_step("first sync"))?;
         Ok(Self { store, leadership, claimed, writer, image })
@@ -232,11 +223,6 @@ impl StoreFixture {
 
     fn draw_change(&self, seed: u64) -> Vec<VersionedRecord> {
         self.draw_changes(seed, 1).pop().unwrap_or_default()
-    }
-
-    /// Whether the store is a metadata log, and not a projection of one.
-    fn is_log(&self) -> bool {
-        self.claimed.leadership.fence == StoreFence::KraftEpoch
     }
 
     /// Checks that the store holds exactly `image`, and reports that image's position. The future captures no reference
@@ -386,12 +372,10 @@ async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> Ca
     let leadership = harness.elect_next_leader().await;
     let survey = store.survey(&leadership, &ExpectedContent::Nothing).await.map_err(failed_step("first survey"))?;
     let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(failed_step("first claim"))?;
-    // A log is never copied from, so its claim always resumes.
-    let is_log = claimed.leadership.fence == StoreFence::KraftEpoch;
-    let expected = if is_log { ClaimFollowUp::Resume } else { ClaimFollowUp::Copy };
+    let expected = ClaimFollowUp::Copy;
     ensure!(survey.next == expected, "the first survey announces {:?}, not {expected:?}", survey.next);
     ensure!(claimed.next == expected, "the first claim asks for {:?}, not for {expected:?}", claimed.next);
-    ensure!(is_log || store.capability().full_sync, "a store that is copied from must support full syncs");
+    ensure!(store.capability().full_sync, "a store that is copied from must support full syncs");
     Ok(CaseOutcome::Passed)
 }
 
@@ -419,7 +403,7 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Case
         "the copy is incomplete: {}",
         describe_difference(&copied, &original)
     );
-    if !store.capability().checks_loads {
+    if !store.capability().trusts_load(&claimed) {
         let counts = projection.compare(&copied, 1).await.map_err(failed_step("the comparison with the copy"))?.total();
         ensure!(counts.compared > 0 && counts.divergent == 0, "the comparison does not confirm the copy: {counts:?}");
     }
@@ -522,10 +506,6 @@ async fn a_batch_for_another_position_is_refused_and_changes_nothing(harness: &m
 
 async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut fixture = StoreFixture::claim_and_fill(harness).await?;
-    if fixture.is_log() {
-        return Ok(CaseOutcome::Skipped("a log judges each append by its expected offset alone"));
-    }
-
     let here = fixture.image.position();
     let elsewhere = Position { end_offset: here.end_offset.plus(5), ..here };
     let change = fixture.draw_change(5);
@@ -625,10 +605,6 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
 
 async fn claiming_again_fences_our_own_earlier_writer(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut old = StoreFixture::claim_and_fill(harness).await?;
-    if old.is_log() {
-        return Ok(CaseOutcome::Skipped("in a log the epoch is the claim, and claiming it again changes nothing"));
-    }
-
     let claimed = old
         .store
         .claim(&old.leadership, &log_containing(old.image.position()))
@@ -663,9 +639,6 @@ async fn an_older_epoch_cannot_claim(harness: &mut dyn StoreHarness) -> CaseResu
 }
 
 async fn another_node_cannot_claim_with_the_same_epoch(harness: &mut dyn StoreHarness) -> CaseResult {
-    if !harness.takes_made_up_leadership() {
-        return Ok(CaseOutcome::Skipped("a log elects one leader for each epoch by itself"));
-    }
     let mut fixture = StoreFixture::claim_and_fill(harness).await?;
     let rival = KraftLeadership { id: NodeId(fixture.leadership.id.0 + 1000), ..fixture.leadership };
     let claim = fixture.store.claim(&rival, &log_containing(fixture.image.position())).await;
@@ -678,10 +651,6 @@ async fn another_node_cannot_claim_with_the_same_epoch(harness: &mut dyn StoreHa
 
 async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut fixture = StoreFixture::claim_and_fill(harness).await?;
-    if fixture.is_log() {
-        return Ok(CaseOutcome::Skipped("a log is never ahead of itself"));
-    }
-
     let position = fixture.image.position();
     let shorter = LogExtent {
         epochs: vec![(position.epoch, Offset::ZERO)],
@@ -723,23 +692,19 @@ async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut 
     let newer = harness.elect_next_leader().await;
     let expected = log_containing(fixture.image.position());
 
-    if !fixture.is_log() {
-        let survey = fixture.store.survey(&older, &expected).await;
-        let error = expect_refusal(survey.map(|survey| survey.position), "a survey for an older epoch")?;
-        ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
-        let survey = fixture.store.survey(&newer, &ExpectedContent::Nothing).await;
-        expect_refusal(survey.map(|survey| survey.position), "a survey for a log that has copied nothing")?;
-    }
+    let survey = fixture.store.survey(&older, &expected).await;
+    let error = expect_refusal(survey.map(|survey| survey.position), "a survey for an older epoch")?;
+    ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
+    let survey = fixture.store.survey(&newer, &ExpectedContent::Nothing).await;
+    expect_refusal(survey.map(|survey| survey.position), "a survey for a log that has copied nothing")?;
 
     let survey = fixture.store.survey(&newer, &expected).await.map_err(failed_step("survey"))?;
     ensure!(survey.holds_role, "the survey does not report that the store is claimed");
-    if !fixture.is_log() {
-        ensure!(survey.position == fixture.image.position(), "the survey says {}", survey.position);
-        // The survey must not have fenced the writer. (In a log only the election fences, and moves the end.)
-        let change = fixture.draw_change(12);
-        fixture.write(change).await?;
-        fixture.check_holds(&fixture.image).await?;
-    }
+    ensure!(survey.position == fixture.image.position(), "the survey says {}", survey.position);
+    // The survey must not have fenced the writer.
+    let change = fixture.draw_change(12);
+    fixture.write(change).await?;
+    fixture.check_holds(&fixture.image).await?;
 
     let claimed =
         fixture.store.claim(&newer, &log_containing(fixture.image.position())).await.map_err(failed_step("claim"))?;
@@ -749,10 +714,6 @@ async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut 
 
 async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) -> CaseResult {
     let fixture = StoreFixture::claim_and_fill(harness).await?;
-    if fixture.is_log() {
-        return Ok(CaseOutcome::Skipped("only a log itself can claim it"));
-    }
-
     let position = fixture.image.position();
     let second = harness.elect_next_leader().await;
     // Two copies of the log continued in an epoch of the same number, at the same offset. They differ only in the time
@@ -777,6 +738,37 @@ async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) 
     }
     fixture.store.claim(&third, &log_copy(1_000)).await.map_err(failed_step("the next claim of the first copy"))?;
     Ok(CaseOutcome::Passed)
+}
+
+const NO_DEDICATION: CaseOutcome = CaseOutcome::Skipped("the store does not record whose mirror it is");
+
+fn expect_no_dedication(result: Result<bool>, what: &str) -> CaseResult {
+    match result {
+        Ok(false) => Ok(NO_DEDICATION),
+        Ok(true) => Err(BrokenPromise(format!("{what} was dedicated to a log that would overwrite it"))),
+        Err(error) => {
+            ensure!(error.kind() == ErrorKind::Invalid, "{what} was refused as {:?}: {error}", error.kind());
+            Ok(CaseOutcome::Passed)
+        }
+    }
+}
+
+async fn a_mirror_of_one_log_is_not_dedicated_to_another(harness: &mut dyn StoreHarness) -> CaseResult {
+    if !harness.store().await.dedicate("first").await.map_err(failed_step("the dedication of an empty store"))? {
+        return Ok(NO_DEDICATION);
+    }
+    let store = harness.store().await;
+    let outcome = expect_no_dedication(store.dedicate("second").await, "the mirror of another log")?;
+    let is_dedicated = store.dedicate("first").await.map_err(failed_step("the same dedication again"))?;
+    ensure!(is_dedicated && outcome == CaseOutcome::Passed, "the store has forgotten whose mirror it is");
+    Ok(CaseOutcome::Passed)
+}
+
+async fn a_store_with_metadata_is_not_dedicated(harness: &mut dyn StoreHarness) -> CaseResult {
+    let fixture = StoreFixture::claim_and_fill(harness).await?;
+    let outcome = expect_no_dedication(fixture.store.dedicate("log").await, "a store with metadata")?;
+    fixture.check_holds(&fixture.image).await?;
+    Ok(outcome)
 }
 
 async fn a_barrier_settles_everything_submitted(harness: &mut dyn StoreHarness) -> CaseResult {
@@ -926,9 +918,6 @@ async fn a_load_ends_with_the_error_of_its_sink(harness: &mut dyn StoreHarness) 
 
 async fn a_second_sync_writes_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut fixture = StoreFixture::claim_and_fill(harness).await?;
-    if !fixture.store.capability().full_sync {
-        return Ok(CaseOutcome::Skipped("the backend has no full sync"));
-    }
     let report = fixture.writer.full_sync(&fixture.image).await.map_err(failed_step("second sync"))?;
     ensure!(report.written == 0 && report.deleted == 0, "a sync of what is equal wrote: {report:?}");
     ensure!(report.compared > 0, "a sync that compares nothing proves nothing");
@@ -940,10 +929,6 @@ async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(
     harness: &mut dyn StoreHarness,
 ) -> CaseResult {
     let mut fixture = StoreFixture::claim_and_fill(harness).await?;
-    if !fixture.store.capability().full_sync {
-        return Ok(CaseOutcome::Skipped("the backend has no full sync"));
-    }
-
     let before = fixture.image.clone();
     let next_producer_id = ProducerId(before.producer_id().map_or(0, |next| next.0) + 7_000);
     let handed_out = ProducerIdsRecord { next_producer_id, ..ProducerIdsRecord::default() };
@@ -970,10 +955,6 @@ async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(
 
 async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut fixture = StoreFixture::claim_and_fill(harness).await?;
-    if !fixture.store.capability().full_sync {
-        return Ok(CaseOutcome::Skipped("the backend has no full sync"));
-    }
-
     // Credentials and tokens are rare, so create one of each that is certain to be deleted.
     let credential = UserScramCredentialRecord {
         name: "leaver".to_owned(),

@@ -28,6 +28,8 @@ struct MemStoreState {
     image: MetadataImage,
     position: Position,
     synced: bool,
+    /// The log whose mirror it is.
+    mirror_of: Option<String>,
     claim: Option<KraftLeadership>,
     /// When the epoch of the claim began in the claimant's log.
     claim_epoch_start: Option<TimestampMs>,
@@ -378,6 +380,19 @@ impl MetadataStore for MemStore {
             failed: false,
         };
         Ok(Box::new(MemWriter { queue: Arc::new(Mutex::new(queue)) }))
+    }
+
+    async fn dedicate(&self, log: &str) -> Result<bool> {
+        let mut state = self.state();
+        let is_allowed = match &state.mirror_of {
+            Some(owner) => owner == log,
+            None => state.claim.is_none() && state.image.same_metadata(&MetadataImage::empty()),
+        };
+        if !is_allowed && !self.has_bug(StoreMutant::DedicatedToAnyLog) {
+            return Err(Error::not_applied(ErrorKind::Invalid, "the store is neither empty nor a mirror of this log"));
+        }
+        state.mirror_of = Some(log.to_owned());
+        Ok(true)
     }
 }
 

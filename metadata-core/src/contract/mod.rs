@@ -43,12 +43,6 @@ pub trait StoreHarness: Send {
     /// A leadership newer than any before, of a node that differs from the last one where the backend has several.
     async fn elect_next_leader(&mut self) -> KraftLeadership;
 
-    /// Whether a leadership that the harness did not hand out may be tried on the store: a projection judges any claim
-    /// by itself, but a log knows only real elections.
-    fn takes_made_up_leadership(&self) -> bool {
-        true
-    }
-
     /// Loses the answers to the next `count` writes: they may happen, but the writer must not know. Returns whether
     /// this harness can do it.
     async fn lose_answers(&mut self, count: usize) -> bool {
@@ -57,7 +51,7 @@ pub trait StoreHarness: Send {
     }
 
     /// Gives the empty store this metadata without a claim, as the cluster's former controller would have, and returns
-    /// the comparison of the store with an image. `None` for a store that no migration begins with, such as a log.
+    /// the comparison of the store with an image. `None` for a store that no migration begins with.
     async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
         let _ = metadata;
         None
@@ -90,6 +84,8 @@ macro_rules! contract_tests {
                 a_store_ahead_of_the_log_is_not_claimed
                 a_survey_says_what_a_claim_would_find_and_claims_nothing
                 another_copy_of_the_log_does_not_claim
+                a_mirror_of_one_log_is_not_dedicated_to_another
+                a_store_with_metadata_is_not_dedicated
                 a_barrier_settles_everything_submitted
                 dropping_receipts_cancels_nothing
                 after_a_barrier_no_outcome_is_open

@@ -102,6 +102,8 @@ pub enum StoreMutant {
     SyncLowersProducerIds,
     /// A sync that found the store ahead of the log counts as finished.
     SyncAheadIsFinished,
+    /// A store becomes the mirror of any log, whatever it holds.
+    DedicatedToAnyLog,
     /// Deletions in this family are not applied.
     DeletesForgotten(DeletableFamily),
     /// A store that claims to be lossless loses this kind of metadata.
@@ -110,7 +112,8 @@ pub enum StoreMutant {
 
 impl StoreMutant {
     /// All bugs.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 43] = [
+        Self::DedicatedToAnyLog,
         Self::FirstClaimSyncs,
         Self::FirstClaimResumes,
         Self::LaterClaimCopies,

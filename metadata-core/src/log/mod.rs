@@ -1,6 +1,5 @@
 //! The port to a metadata log: [`MetadataLog`]. `store-kraft` implements it over openraft; a controller with its own
-//! consensus can implement it over that. [`LogStore`] makes a [`MetadataStore`](crate::store::MetadataStore) of any
-//! log.
+//! consensus can implement it over that.
 
 use std::sync::Arc;
 
@@ -13,13 +12,11 @@ use crate::leadership::LogExtent;
 use crate::record::VersionedRecord;
 use crate::store::{TransactionPart, WriteReceipt};
 
-mod adapter;
 mod chunker;
 mod credentials;
 mod observed;
 mod rules;
 
-pub use adapter::LogStore;
 pub use chunker::AppendChunker;
 pub use credentials::{in_transaction, isolate_credentials};
 pub use observed::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotId, SnapshotPiece, VoterState};

@@ -1,4 +1,4 @@
-//! Runs the suite on the reference store and on the in-memory log, and tests the suite itself: each case must fail on
+//! Runs the suites on the reference store and log, and tests the suites themselves: each case must fail on
 //! the stores that deliberately break its promise.
 
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use metadata_core::contract_tests;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
-use metadata_core::log::{LeaderAndEpoch, LogStore, MetadataLog};
+use metadata_core::log::{LeaderAndEpoch, MetadataLog};
 use metadata_core::log_contract_tests;
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
@@ -56,30 +56,7 @@ struct Log {
     elected: i32,
 }
 
-#[async_trait]
-impl StoreHarness for Log {
-    async fn store(&mut self) -> Arc<dyn MetadataStore> {
-        Arc::new(LogStore::new(Arc::new(self.log.clone())))
-    }
-
-    async fn elect_next_leader(&mut self) -> KraftLeadership {
-        self.elected += 1;
-        let leader = self.log.elect(NodeId(3000 + self.elected));
-        leadership(3000 + self.elected, leader.epoch.0)
-    }
-
-    fn takes_made_up_leadership(&self) -> bool {
-        false
-    }
-
-    async fn lose_answers(&mut self, count: usize) -> bool {
-        self.log.lose_replies(count);
-        true
-    }
-}
-
 contract_tests!(memory, async { Memory::of(MemStore::new()) });
-contract_tests!(memory_log, async { Log::default() });
 
 /// Each case on its own: it must find its bugs even if another case finds them too.
 #[test]

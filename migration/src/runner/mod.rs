@@ -180,7 +180,7 @@ impl Migration {
 
         let permit =
             if options.relay_endpoints.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
-        let copy_check = Arc::new(CopyCheck::new(Arc::clone(&ports.projection)));
+        let copy_check = Arc::new(CopyCheck::new(Arc::clone(&ports.projection), Arc::clone(&ports.assigned_replicas)));
         let migration = Self {
             shared: OrderContext {
                 log: ports.log,
@@ -765,7 +765,7 @@ impl Migration {
             DriverEffect::JudgeBrokers => shared.check_brokers(claim, leadership),
             DriverEffect::Rehearse => shared.rehearse(claim, leadership, options),
             DriverEffect::Claim => shared.claim(leadership),
-            DriverEffect::Copy => shared.copy(claim, leadership),
+            DriverEffect::Copy => shared.copy(claim, self.driver.claimed),
             DriverEffect::Sync if shared.is_overruling() => shared.overrule(claim, leadership),
             DriverEffect::Sync => {
                 let propagation = self.propagation.clone();

@@ -26,7 +26,7 @@ use crate::copy::{CopyProgress, copy, rehearse};
 use crate::driver::{DecisionFacts, DriverDecision, DriverEvent, LogFinding, MarkerFinding};
 use crate::dual_write::{
     AcknowledgedImage, DualWriteEnd, DualWriteProgress, DualWriteRequest, DualWriter, TurnRequest, append_at_the_end,
-    has_records_after, newer_leader_error, rebuild_image_at,
+    find_resume_image, read_image_of, rebuild_image_at,
 };
 use crate::first_configs::TopicDisclosure;
 use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
@@ -162,15 +162,6 @@ impl OrderContext {
         Ok(facts)
     }
 
-    /// The image at the log's end. Fails if the log has records of a newer epoch, because only the newer leader may
-    /// claim ZooKeeper with them, or sync them.
-    async fn read_image_of(&self, leadership: KraftLeadership) -> Result<MetadataImage> {
-        self.log.end().await?;
-        let image = self.log.image();
-        let newest = image.position().epoch;
-        if newest > leadership.epoch { Err(newer_leader_error(newest, leadership.epoch)) } else { Ok(image) }
-    }
-
     pub(super) fn is_overruling(&self) -> bool {
         self.overrule_permitted.load(Ordering::Relaxed)
     }
@@ -251,15 +242,13 @@ impl OrderContext {
         })
     }
 
-    /// Claims, and makes sure that dual-write can continue from the claimed position: without an image at that position
-    /// the changes since then can't be computed, so a full sync must find them.
+    /// Claims, and finds out whether dual-write can continue from the claimed position.
     async fn claim_zookeeper(&self, leadership: KraftLeadership) -> Result<(ClaimGrant, ClaimState)> {
-        self.read_image_of(leadership).await?;
+        read_image_of(&*self.log, leadership).await?;
         let expected = self.expected_store_content();
         let mut claimed = self.store.claim(&leadership, &expected).await?;
         check_claim_follow_up(&expected, claimed.next)?;
 
-        let mut image = None;
         if claimed.next == ClaimFollowUp::Resume && *self.full_sync_requested.borrow() {
             claimed.next = ClaimFollowUp::FullSync;
             claimed.batch_end = None;
@@ -268,15 +257,8 @@ impl OrderContext {
             // Hold the log's records from now on, not only from the first batch on, because the log may be purged while
             // requests are sent to the brokers.
             self.log.hold(claimed.position.end_offset);
-            image = match self.acknowledged.image_at(claimed.position) {
-                Some(image) if has_records_after(&*self.log, claimed.position).await? => Some(image),
-                _ => rebuild_image_at(&*self.log, claimed.position).await?,
-            };
-            if image.is_none() {
-                claimed.next = ClaimFollowUp::FullSync;
-                claimed.batch_end = None;
-            }
         }
+        let image = find_resume_image(&*self.log, &self.acknowledged, &mut claimed).await?;
 
         let overrules = matches!(expected, ExpectedContent::LogOverruling(_));
         let base = if overrules { rebuild_image_at(&*self.log, claimed.position).await? } else { None };
@@ -290,11 +272,11 @@ impl OrderContext {
     }
 
     /// The order to copy.
-    pub(super) fn copy(self, mut claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
+    pub(super) fn copy(self, mut claim: ClaimState, claimed: Option<ClaimGrant>) -> OrderFuture {
         Box::pin(async move {
-            let copied = match claim.writer.as_deref_mut() {
-                Some(writer) => {
-                    copy(&*self.log, &*self.store, writer, leadership.epoch, &self.copy, &self.copy_check).await
+            let copied = match claim.writer.as_deref_mut().zip(claimed) {
+                Some((writer, claimed)) => {
+                    copy(&*self.log, &*self.store, writer, &claimed, &self.copy, &self.copy_check).await
                 }
                 None => Err(no_claim_error()),
             };
@@ -330,7 +312,7 @@ impl OrderContext {
         let mut written = 0;
         let mut deleted = 0;
         for _ in 0..SYNC_ATTEMPTS_MAX {
-            let image = self.read_image_of(leadership).await?;
+            let image = read_image_of(&*self.log, leadership).await?;
             // Keep the log from this image on, because dual-write continues there after the sync. While overruling,
             // keep it from the base on, because the next attempt needs the base again if this one is refused.
             self.log.hold(claim.base.as_ref().unwrap_or(&image).position().end_offset);
@@ -451,7 +433,6 @@ impl OrderContext {
             };
             let epoch = leadership.epoch;
             let batch_end = claimed.and_then(|claimed| claimed.batch_end);
-            let batch_end = batch_end.filter(|end| *end > image.position().end_offset);
             let writer = DualWriter::new(self.log, epoch, writer, image, batch_end, self.dual_write, self.acknowledged)
                 .protecting_first_configs(self.disclosure)
                 .with_deleted_topics(self.deleted_topics);

@@ -89,6 +89,7 @@ pub(crate) struct Cluster {
     pub(crate) log: MemLog,
     pub(crate) store: MemStore,
     pub(crate) brokers: watch::Sender<Watched>,
+    pub(crate) assigned_replicas: Arc<dyn AssignedReplicas>,
     pub(crate) calls: Arc<Calls>,
     /// The channel to brokers in ZooKeeper mode, if there is one.
     pub(crate) channel: Option<Arc<Channel>>,
@@ -152,6 +153,7 @@ impl Cluster {
             log: MemLog::new(),
             store: MemStore::holding(content),
             brokers: watch::Sender::new(Ok(BTreeMap::new())),
+            assigned_replicas: Arc::new(NoReplicas),
             calls: Calls::new(),
             channel: None,
             finalization_check: None,
@@ -175,7 +177,7 @@ impl Cluster {
         let projection = Arc::new(ports::FakeProjection(self.store.clone(), Arc::clone(&self.calls)));
         let (migration, handle) = MigrationBuilder::new(options, log, store, projection)
             .voters(Box::new(FakeVoters(voters, Arc::clone(&self.calls))))
-            .brokers(Box::new(Brokers(broker_ids)), Arc::new(NoReplicas))
+            .brokers(Box::new(Brokers(broker_ids)), Arc::clone(&self.assigned_replicas))
             .channel(self.channel.clone().map(|channel| channel as Arc<dyn BrokerChannel>))
             .finalization_check(self.finalization_check.clone())
             .build()

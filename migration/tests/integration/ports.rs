@@ -218,7 +218,10 @@ impl MetadataLog for Log {
     }
 
     fn extent(&self) -> LogExtent {
-        self.0.extent()
+        let mut extent = self.0.extent();
+        let first = extent.epochs.iter().rposition(|(_, start)| *start <= self.begins_at()).unwrap_or(0);
+        extent.epochs.drain(..first);
+        extent
     }
 
     async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {

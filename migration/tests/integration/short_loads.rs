@@ -1,17 +1,22 @@
 //! A store whose load succeeds without some of its metadata loses none of it.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use async_trait::async_trait;
 use broker_registry::BrokerServiceKind;
-use metadata_core::contract::{ChangeWorkload, MemStore, StoreMutant};
-use metadata_core::id::{Position, TimestampMs};
+use metadata_core::brokers::AssignedReplicas;
+use metadata_core::contract::{ChangeWorkload, MemLog, MemStore, StoreMutant};
+use metadata_core::error::Result;
+use metadata_core::id::{NodeId, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::{MetadataRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::MetadataStore;
-use migration::{DriverState, MigrationHandle};
+use metadata_core::store::{MetadataStore, StoreCapability};
+use migration::{DriverState, Migration, MigrationHandle, MigrationOptions};
 
 use crate::cluster::{CONTROLLER, Cluster, end, reach, zookeeper_content};
-use crate::ports::shared;
+use crate::ports::{Calls, shared};
 
 /// The store's records, without those that only a log has.
 async fn load_metadata(store: &MemStore) -> Vec<VersionedRecord> {
@@ -64,6 +69,64 @@ async fn a_load_that_always_misses_a_record_blocks_the_migration() {
     assert!(reason.contains("`load` misses metadata"), "{reason}");
     assert!(cluster.store.image().same_metadata(&zookeeper_content()));
     end(handle, task).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_cannot_exempt_its_load_from_the_comparison() {
+    let capability = StoreCapability::new("memory").with_checked_loads(true);
+    let store = MemStore::broken(StoreMutant::LoadStopsEarly).declaring(capability);
+    store.fill(&zookeeper_content());
+    let log = MemLog::new();
+    log.elect(CONTROLLER);
+    let builder = Migration::builder(MigrationOptions::new("cluster"), Arc::new(log), Arc::new(store.clone()));
+    let (migration, handle) = builder.sole_voter(CONTROLLER).without_brokers().build().unwrap();
+    let task = tokio::spawn(migration.run());
+    let status = reach(&handle, |status| matches!(status.state, DriverState::Blocked | DriverState::DualWrite)).await;
+    assert_eq!(status.state, DriverState::Blocked);
+    assert!(store.image().same_metadata(&zookeeper_content()));
+    end(handle, task).await;
+}
+
+/// Counts the replicas in the store, but only after the claim, so that the claim waits for no broker.
+struct ReplicasOnceClaimed(MemStore, Arc<Calls>);
+
+#[async_trait]
+impl AssignedReplicas for ReplicasOnceClaimed {
+    async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
+        let mut counts = BTreeMap::new();
+        if self.1.count("claimed") > 0 {
+            for broker in self.0.image().topics().all_partitions().flat_map(|(_, partition)| partition.replicas.clone())
+            {
+                *counts.entry(broker).or_default() += 1;
+            }
+        }
+        Ok(counts)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn zookeeper_is_not_read_twice_and_still_loses_no_partition() {
+    for (short_loads, is_copied) in [(2, true), (usize::MAX, false)] {
+        let mut cluster = Cluster::new();
+        cluster.store = cluster.store.declaring(StoreCapability::new("memory").with_checked_loads(true));
+        cluster.assigned_replicas = Arc::new(ReplicasOnceClaimed(cluster.store.clone(), Arc::clone(&cluster.calls)));
+        let before = load_metadata(&cluster.store).await;
+        let missed = before.iter().rposition(|versioned| matches!(versioned.record, MetadataRecord::Partition(_)));
+        cluster.calls.missed_record.store(missed.expect("there are partitions"), Ordering::SeqCst);
+        cluster.calls.loads_short.store(short_loads, Ordering::SeqCst);
+
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
+        cluster.log.elect(CONTROLLER);
+        if is_copied {
+            cluster.in_step(&handle).await;
+        } else {
+            let reason = wait_until_blocked(&cluster, &handle).await;
+            assert!(reason.contains("of the replicas in the store"), "{reason}");
+        }
+        assert!(load_metadata(&cluster.store).await == before, "a partition is lost");
+        assert_eq!(cluster.calls.count("compare"), 0);
+        end(handle, task).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

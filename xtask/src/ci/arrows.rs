@@ -48,7 +48,7 @@ const ARROWS: [(&str, &str); 37] = [
     ("checks", "diagnostics kafka-common kafka-config kafka-wire metadata-core znodes"),
     ("decisions", "broker-registry kafka-common kafka-config metadata-core"),
     ("migration", "broker-registry fencing metadata-core"),
-    ("store-kraft", "connection-slots fencing kafka-log metadata-core pem-files"),
+    ("store-kraft", "connection-slots fencing kafka-log metadata-core migration pem-files"),
     ("zk-session", "diagnostics kafka-config metadata-core pem-files zk-servers znodes"),
     (
         "broker-service",

@@ -477,7 +477,7 @@ fn every_request_says_who_speaks_and_to_which_registration() {
     let leadership = StoreLeadership { kraft, fence: StoreFence::ZooKeeper(claim) };
     let speaker = ActingController::of(&leadership).expect("it holds a claim");
     assert_eq!((speaker.id, speaker.zk_epoch.0, speaker.kraft_epoch.0), (NodeId(3000), 42, 6));
-    assert_eq!(ActingController::of(&StoreLeadership { fence: StoreFence::KraftEpoch, ..leadership }), None);
+    assert_eq!(ActingController::of(&StoreLeadership { fence: StoreFence::Token(1), ..leadership }), None);
 
     let mut propagator = MetadataPropagator::new(speaker, "PLAINTEXT");
     for order in plan(&mut propagator, &start()) {

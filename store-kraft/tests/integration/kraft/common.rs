@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TopicId};
+use metadata_core::image::MetadataImage;
 use metadata_core::log::{AppendRequest, LogBatch, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{BeginTransactionRecord, EndTransactionRecord, TopicRecord, VersionedRecord};
@@ -59,4 +60,11 @@ pub(crate) async fn epoch(log: &KraftLog) -> KRaftLeaderEpoch {
 
 pub(crate) async fn read_all(log: &KraftLog) -> Vec<LogBatch> {
     log.read(Offset(0), usize::MAX).await.unwrap()
+}
+
+/// Appends the records that recreate an image, as the log's own controller would.
+pub(crate) async fn fill_log(log: &dyn MetadataLog, metadata: &MetadataImage) {
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
+    let records = metadata.to_records_at(MetadataVersion::LATEST_PRODUCTION).unwrap().collect();
+    log.append(at(epoch, log.end().await.unwrap().end_offset.0, records)).await.unwrap();
 }

@@ -1,25 +1,32 @@
-//! Runs the public test suites: the one for logs, and the one for stores on top of the log's adapter.
+//! Runs the public test suites: the one for logs, and the one for stores on [`KraftStore`].
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
-use metadata_core::contract::{LogHarness, StoreHarness};
-use metadata_core::error::Result;
+use metadata_core::contract::{LogHarness, StoreHarness, leadership};
+use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{KraftLeadership, LogExtent};
-use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataStore, WriteReceipt};
 use metadata_core::{contract_tests, log_contract_tests};
 use parking_lot::RwLock;
-use store_kraft::KraftLog;
+use store_kraft::{KraftLog, KraftStore};
 
 use super::common::*;
 
-/// A log that is stopped and started to elect its only voter again, as a program that embeds it would see it.
-struct RestartingLog(RwLock<Arc<KraftLog>>);
+/// A log that is stopped and started to elect its only voter again, as a program that embeds it would see it. The number says how many
+/// appends lose their answers.
+struct RestartingLog(RwLock<Arc<KraftLog>>, AtomicUsize);
 
 impl RestartingLog {
+    fn new(log: KraftLog) -> Self {
+        Self(RwLock::new(Arc::new(log)), AtomicUsize::new(0))
+    }
+
     fn now(&self) -> Arc<KraftLog> {
         Arc::clone(&self.0.read())
     }
@@ -32,7 +39,11 @@ impl MetadataLog for RestartingLog {
     }
 
     fn append(&self, append: AppendRequest) -> WriteReceipt {
-        self.now().append(append)
+        let receipt = self.now().append(append);
+        if self.1.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok() {
+            return WriteReceipt::refused(Error::unknown(ErrorKind::Unavailable, "the answer was lost"));
+        }
+        receipt
     }
 
     async fn end(&self) -> Result<Position> {
@@ -67,32 +78,42 @@ impl MetadataLog for RestartingLog {
 struct Harness {
     dir: tempfile::TempDir,
     log: Arc<RestartingLog>,
+    /// Of the controllers that claim the store.
+    elections: i32,
 }
 
 impl Harness {
     async fn start() -> Self {
         let dir = formatted();
-        let log = Arc::new(RestartingLog(RwLock::new(Arc::new(open(dir.path()).await))));
-        Self { dir, log }
+        let log = Arc::new(RestartingLog::new(open(dir.path()).await));
+        Self { dir, log, elections: 0 }
     }
 }
 
 #[async_trait]
 impl StoreHarness for Harness {
     async fn store(&mut self) -> Arc<dyn MetadataStore> {
-        Arc::new(LogStore::new(Arc::clone(&self.log)))
+        Arc::new(KraftStore::new(Arc::<RestartingLog>::clone(&self.log)))
     }
 
+    /// The store's own log is restarted from a snapshot too, which must not matter.
     async fn elect_next_leader(&mut self) -> KraftLeadership {
+        self.log.now().take_snapshot().await.unwrap();
         self.log.now().shutdown().await.unwrap();
         let again = Arc::new(open(self.dir.path()).await);
-        let epoch = epoch(&again).await;
         *self.log.0.write() = again;
-        KraftLeadership { id: NODE, epoch }
+        self.elections += 1;
+        leadership(100 + self.elections, self.elections)
     }
 
-    fn takes_made_up_leadership(&self) -> bool {
-        false
+    async fn lose_answers(&mut self, count: usize) -> bool {
+        self.log.1.store(count, Ordering::SeqCst);
+        true
+    }
+
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
+        fill_log(&*self.log, metadata).await;
+        Some(Arc::new(KraftStore::new(Arc::<RestartingLog>::clone(&self.log))))
     }
 }
 
@@ -116,7 +137,7 @@ impl LogHarness for UnopenedLog {
         }
         let log = open(self.dir.path()).await;
         let leader = log.wait_for_leadership(None).await.unwrap();
-        self.log = Some(Arc::new(RestartingLog(RwLock::new(Arc::new(log)))));
+        self.log = Some(Arc::new(RestartingLog::new(log)));
         leader
     }
 }

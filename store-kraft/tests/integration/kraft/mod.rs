@@ -1,6 +1,6 @@
 //! The log through its public API: its guarantees, what survives a crash, how damage is reported, and what is removed.
 
-mod common;
+pub(crate) mod common;
 mod contract;
 mod crash;
 mod damage;
@@ -8,3 +8,4 @@ mod fetch;
 mod log;
 mod registrations;
 mod retention;
+mod store;

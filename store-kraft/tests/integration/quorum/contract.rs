@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use metadata_core::contract::{LogHarness, StoreHarness};
+use metadata_core::contract::{LogHarness, StoreHarness, leadership};
 use metadata_core::error::Result;
 use metadata_core::id::{Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{KraftLeadership, LogExtent};
-use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataStore, WriteReceipt};
 use metadata_core::{contract_tests, log_contract_tests};
 use parking_lot::RwLock;
-use store_kraft::KraftLog;
+use store_kraft::{KraftLog, KraftStore};
 
 use super::harness::Quorum;
+use crate::kraft::common::fill_log;
 
 /// The current leader, as seen by a client that follows it.
 struct CurrentLeader(RwLock<Arc<KraftLog>>);
@@ -67,13 +69,15 @@ impl MetadataLog for CurrentLeader {
 struct Harness {
     quorum: Quorum,
     leading: Arc<CurrentLeader>,
+    /// Of the controllers that claim the store.
+    elections: i32,
 }
 
 impl Harness {
     async fn start() -> Self {
         let quorum = Quorum::of_three().await;
         let leading = Arc::new(CurrentLeader(RwLock::new(quorum.leader().await.0)));
-        Self { quorum, leading }
+        Self { quorum, leading, elections: 0 }
     }
 
     /// Stops the leader, waits for the next, and restarts the previous one, so that there is still a majority.
@@ -90,16 +94,19 @@ impl Harness {
 #[async_trait]
 impl StoreHarness for Harness {
     async fn store(&mut self) -> Arc<dyn MetadataStore> {
-        Arc::new(LogStore::new(Arc::clone(&self.leading)))
+        Arc::new(KraftStore::new(Arc::<CurrentLeader>::clone(&self.leading)))
     }
 
+    /// The store's own log gets a new leader too, which must not matter.
     async fn elect_next_leader(&mut self) -> KraftLeadership {
-        let next = self.next_leader().await;
-        KraftLeadership { id: next.leader.unwrap(), epoch: next.epoch }
+        self.next_leader().await;
+        self.elections += 1;
+        leadership(100 + self.elections, self.elections)
     }
 
-    fn takes_made_up_leadership(&self) -> bool {
-        false
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
+        fill_log(&*self.leading, metadata).await;
+        Some(Arc::new(KraftStore::new(Arc::<CurrentLeader>::clone(&self.leading))))
     }
 }
 
