@@ -46,8 +46,8 @@ pub use self::socket::{BoundSocket, SOCKET_FILE, bind_socket};
 pub use self::state_names::NOT_RUNNING;
 pub use self::status::{
     BrokerReport, ClaimReport, ClientRequestCounts, ControllerReport, CopyReport, GateReport, HealthReport,
-    HeldBackReport, IgnoredRequestReport, RequestTally, ServedReport, StatusReport, SyncedReport, UnreadyReport,
-    WARNINGS_MAX,
+    HeldBackReport, IgnoredRequestReport, MirrorReport, RequestTally, ServedReport, StatusReport, SyncedReport,
+    UnreadyReport, WARNINGS_MAX,
 };
 pub use self::store_error::{explain_store_error, zookeeper_read_failure};
 pub use self::takeover::{TakeoverReport, TakeoverRequest};

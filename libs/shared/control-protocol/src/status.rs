@@ -7,6 +7,7 @@ use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::store::{SyncReport, UnrepresentableEntity};
 use migration::DriverState;
+use migration::mirror::MirrorStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::roll::{RollDirection, RollObstacle};
@@ -130,6 +131,31 @@ pub struct StatusReport {
     pub controllers: Vec<ControllerReport>,
     /// The metadata quorum; `None` if the controller is not running.
     pub quorum: Option<QuorumReport>,
+    /// The further stores that a program has added to this controller. Left out if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mirrors: Vec<MirrorReport>,
+}
+
+/// A further store that gets every change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorReport {
+    /// The name under which it was added.
+    pub name: String,
+    /// The name of its state, such as `FOLLOWING`. It is text, so that the states of a later release can be shown.
+    pub state: String,
+    /// How many records it lacks, if this controller knows.
+    pub lag_records: Option<u64>,
+    /// Why it does not follow the log.
+    pub last_error: Option<String>,
+    /// How many entities differed at its last comparison, if there was one.
+    pub divergent: Option<u64>,
+}
+
+impl From<MirrorStatus> for MirrorReport {
+    fn from(status: MirrorStatus) -> Self {
+        let MirrorStatus { name, state, lag_records, last_error, divergent, .. } = status;
+        Self { name, state: state.to_string(), lag_records, last_error, divergent }
+    }
 }
 
 /// Something that brokers have written to ZooKeeper that the metadata log can't represent. It stays there unchanged.

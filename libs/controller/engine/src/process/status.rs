@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 use broker_registry::ClaimReadiness;
 use control_protocol::roll::RollObstacle;
 use control_protocol::{
-    BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, HealthReport, ProgramBuild, ServedReport,
-    StatusReport, SyncedReport, UnreadyReport,
+    BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, HealthReport, MirrorReport, ProgramBuild,
+    ServedReport, StatusReport, SyncedReport, UnreadyReport,
 };
 use data_directory::hand_over::HandOverRecord;
 use diagnostics::{NextStep, OperatorAction, list_repair_steps};
@@ -150,6 +150,7 @@ impl Controller {
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
             controllers: report_controllers(&status),
             quorum: Some(report_quorum(&quorum, end.end_offset.0)),
+            mirrors: self.list_mirrors().into_iter().map(MirrorReport::from).collect(),
         };
 
         // The rest is reported only while this controller knows how much of the log ZooKeeper has.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use control_protocol::{
-    HeldBackReport, IgnoredRequestReport, MemberReport, NOT_RUNNING, QuorumReport, SILENT_MS, ServedReport,
-    StatusReport,
+    HeldBackReport, IgnoredRequestReport, MemberReport, MirrorReport, NOT_RUNNING, QuorumReport, SILENT_MS,
+    ServedReport, StatusReport,
 };
 use migration::DriverState;
 
@@ -22,6 +22,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     lines.extend(describe_log(status));
     lines.extend(describe_zookeeper_lag(status));
     lines.extend(describe_zookeeper_problems(status));
+    lines.extend(status.mirrors.iter().flat_map(describe_mirror));
     lines.extend(describe_brokers(status));
     lines.extend(status.build.iter().map(|build| format!("this controller runs zk2kraft {build}")));
     lines
@@ -139,6 +140,22 @@ fn describe_zookeeper_problems(status: &StatusReport) -> Vec<String> {
     }
     if status.foreign_writes > 0 {
         lines.push(format!("ANOTHER CLIENT WRITES TO ZOOKEEPER: noticed {} times", status.foreign_writes));
+    }
+    lines
+}
+
+fn describe_mirror(mirror: &MirrorReport) -> Vec<String> {
+    let lag = match mirror.lag_records {
+        None => String::new(),
+        Some(0) => ", has everything".to_owned(),
+        Some(lag) => format!(", {} behind", counted(lag, "record")),
+    };
+    let mut lines = vec![format!("mirror {}: {}{lag}", mirror.name, mirror.state)];
+    if let Some(error) = &mirror.last_error {
+        lines.extend(labelled_lines("  why: ", error));
+    }
+    if let Some(divergent @ 1..) = mirror.divergent {
+        lines.push(format!("  WARNING: its last comparison with the log found {}", counted(divergent, "difference")));
     }
     lines
 }
@@ -350,6 +367,7 @@ mod tests {
                 zookeeper_fingerprint: None,
             }],
             quorum: None,
+            mirrors: Vec::new(),
         };
         let lines = describe_status(&status, 3_725_000);
         for expected in [
@@ -410,6 +428,36 @@ mod tests {
         ] {
             assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
         }
+        let json = serde_json::to_string(&status).unwrap();
+        assert_eq!(serde_json::from_str::<StatusReport>(&json).unwrap(), status);
+    }
+
+    #[test]
+    fn each_mirror_has_its_state_its_lag_and_its_trouble() {
+        let mirror = |name: &str, state: &str, lag_records| MirrorReport {
+            name: name.to_owned(),
+            state: state.to_owned(),
+            lag_records,
+            last_error: None,
+            divergent: Some(0),
+        };
+        let mirrors = vec![
+            mirror("a", "STANDBY", None),
+            MirrorReport { divergent: Some(2), ..mirror("b", "FOLLOWING", Some(0)) },
+            MirrorReport { last_error: Some("the disk is full".to_owned()), ..mirror("c", "RETRYING", Some(1)) },
+        ];
+        let status = StatusReport { mirrors, ..StatusReport::default() };
+        let lines = describe_status(&status, 0);
+        assert_eq!(
+            lines[lines.len() - 5..],
+            [
+                "mirror a: STANDBY",
+                "mirror b: FOLLOWING, has everything",
+                "  WARNING: its last comparison with the log found 2 differences",
+                "mirror c: RETRYING, 1 record behind",
+                "  why: the disk is full",
+            ]
+        );
         let json = serde_json::to_string(&status).unwrap();
         assert_eq!(serde_json::from_str::<StatusReport>(&json).unwrap(), status);
     }
