@@ -1,17 +1,16 @@
-//! Pure rules that decide which brokers exist, and whether the migration may continue with them.
+//! Pure rules that decide whether a migration may continue with the brokers of a cluster.
 //!
-//! Facts come from two sources, and every fact names its source ([`BrokerRecordFacts`]). One is the watch on
-//! `/brokers/ids`, behind the port [`BrokerIds`](metadata_core::brokers::BrokerIds), which `store-zk` implements. The
-//! other is the requests that brokers send to the active controller, which feeds them into [`BrokerSessions`].
-//!
-//! - [`PresenceTracker`] follows what the port reports and names each change.
-//! - [`BrokerSessions::register`] judges registration requests, by Kafka's rules and a few that Kafka lacks.
-//! - `plan_registrations` decides what the active controller writes about brokers; `migration::registrar` writes it.
-//! - `RunState` says whether a registration still belongs to the process that runs.
-//! - [`assess`] judges whether the migration may continue: which brokers are present, registered or missing, and why
-//!   it waits. `unready_controllers` does the same for the controllers.
-//!
-//! `examples/who_is_missing.rs` says which brokers a migration waits for.
+//! Describe the cluster in a [`ClusterView`], and call [`assess`]. It says which brokers the migration waits for, and why.
+//! `examples/who_is_missing.rs` does that.
+
+// Facts come from two sources, and every fact names its source (`facts`). One is the watch on `/brokers/ids`, behind the port
+// `BrokerIds`, which `store-zk` implements. The other is the requests that brokers send to the active controller.
+//
+// - `presence` follows what the port reports, and names each change.
+// - `sessions` and `registration` judge requests, by Kafka's rules and a few that Kafka lacks.
+// - `plan` decides what the active controller writes about brokers; `migration::registrar` writes it.
+// - `run_state` says whether a registration still belongs to the process that runs.
+// - `readiness` judges the brokers, and `controllers` the controllers.
 
 mod controllers;
 mod facts;
@@ -28,21 +27,31 @@ mod settings;
 mod shutdown;
 mod view;
 
-pub use controllers::{
-    ControllerExpectations, UnreadyController, UnreadyControllerReason, controllers_with_other_settings,
-    unready_controllers,
+pub use readiness::{BrokerServiceKind, ClaimReadiness, ReadinessAssessment, assess};
+pub use reasons::UnreadyBroker;
+pub use sessions::BrokerSessions;
+pub use settings::RegistrySettings;
+pub use view::ClusterView;
+
+#[doc(hidden)]
+pub use self::{
+    controllers::{
+        ControllerExpectations, UnreadyController, UnreadyControllerReason, controllers_with_other_settings,
+        unready_controllers,
+    },
+    facts::{BrokerRecordFacts, MetadataMode, RegistrationSummary, SourcedFact},
+    incarnation::{watched_czxid, watched_incarnation},
+    plan::{
+        ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, plan_registrations,
+        records,
+    },
+    presence::{PresenceChange, PresenceTracker},
+    readiness::{BrokerReadiness, ProbeResult},
+    reasons::{BrokerWarning, UnreadyReason},
+    registration::{RegistrationRefusal, RegistrationRequest, ResponseError},
+    run_state::{RunState, has_run_ended, is_unheard},
+    sessions::{BrokerHeartbeat, BrokerSession, RefusedRequest},
+    settings::{OperatorsSettings, RegistrationMethod},
+    shutdown::ShutdownProgress,
+    view::ClusterContext,
 };
-pub use facts::{BrokerRecordFacts, MetadataMode, RegistrationSummary, SourcedFact};
-pub use incarnation::{watched_czxid, watched_incarnation};
-pub use plan::{
-    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, plan_registrations, records,
-};
-pub use presence::{PresenceChange, PresenceTracker};
-pub use readiness::{BrokerReadiness, BrokerServiceKind, ClaimReadiness, ProbeResult, ReadinessAssessment, assess};
-pub use reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
-pub use registration::{RegistrationRefusal, RegistrationRequest, ResponseError};
-pub use run_state::{RunState, has_run_ended, is_unheard};
-pub use sessions::{BrokerHeartbeat, BrokerSession, BrokerSessions, RefusedRequest};
-pub use settings::{OperatorsSettings, RegistrationMethod, RegistrySettings};
-pub use shutdown::ShutdownProgress;
-pub use view::{ClusterContext, ClusterView};

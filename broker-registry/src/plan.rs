@@ -222,7 +222,8 @@ impl PlannedChange {
                     RegistrationEpoch::Next => BrokerEpoch(base.0),
                     RegistrationEpoch::Known(epoch) => *epoch,
                 };
-                let registration = BrokerRegistration { epoch, ..registration.clone() };
+                let mut registration = registration.clone();
+                registration.epoch = epoch;
                 let record = registration.to_record(id, version.register_broker_record_version());
                 let mut records = vec![record.into()];
                 if *unfence {

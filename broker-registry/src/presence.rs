@@ -63,7 +63,9 @@ mod tests {
     use super::*;
 
     fn broker(czxid: i64, rack: Option<&str>) -> BrokerPresence {
-        BrokerPresence { rack: rack.map(str::to_owned), ..BrokerPresence::in_zookeeper(czxid) }
+        let mut presence = BrokerPresence::in_zookeeper(czxid);
+        presence.rack = rack.map(str::to_owned);
+        presence
     }
 
     #[test]

@@ -95,6 +95,7 @@ pub struct ReadinessAssessment {
     /// Whether the claim may go on.
     pub readiness: ClaimReadiness,
     /// Every broker that is present, registered, or has replicas, in the order of their ids.
+    #[doc(hidden)]
     pub brokers: Vec<BrokerReadiness>,
     service: BrokerServiceKind,
 }
@@ -102,6 +103,7 @@ pub struct ReadinessAssessment {
 impl ReadinessAssessment {
     /// Adds the reasons why brokers don't accept the controller's requests (`failures`). For use after the copy.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_delivery_failures(self, failures: &BTreeMap<NodeId, String>) -> Self {
         self.with_extra_reasons(|broker| {
             if !broker.facts.in_zookeeper {
@@ -115,6 +117,7 @@ impl ReadinessAssessment {
     /// `probes` has the last result for each registered run of a broker. If a broker with replicas has failed a probe
     /// and then disappeared, that failure is still reported.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_probes(self, probes: &BTreeMap<NodeId, ProbeResult>) -> Self {
         self.with_extra_reasons(|broker| match (broker.facts.in_zookeeper, probes.get(&broker.facts.id)) {
             (true, Some(ProbeResult::Unreachable(why))) => Some(UnreadyReason::Unreachable(why.clone())),
@@ -131,6 +134,7 @@ impl ReadinessAssessment {
     /// warnings. A running broker that has failed a probe still prevents the claim, because it could harm others: with
     /// an old protocol, for example, it would hand out producer ids twice.
     #[must_use]
+    #[doc(hidden)]
     pub fn leaving_out(mut self, left_out: &BTreeSet<NodeId>) -> Self {
         for broker in self.brokers.iter_mut().filter(|broker| left_out.contains(&broker.facts.id)) {
             let is_present = broker.facts.in_zookeeper;
@@ -168,6 +172,7 @@ impl ReadinessAssessment {
 
     /// The brokers that still run in ZooKeeper mode, as far as is known, in the order of their ids: finalization must
     /// wait for them. Brokers that are known only by their replicas count too.
+    #[doc(hidden)]
     pub fn in_zookeeper_mode(&self) -> Vec<NodeId> {
         let is_in_kraft_mode =
             |facts: &BrokerRecordFacts| facts.mode.is_some_and(|mode| mode.value == MetadataMode::KRaft);

@@ -214,6 +214,7 @@ pub struct UnreadyBroker {
     /// The broker's id.
     pub id: NodeId,
     /// Why the migration waits for it.
+    #[doc(hidden)]
     pub reason: UnreadyReason,
 }
 

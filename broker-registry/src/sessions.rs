@@ -84,6 +84,7 @@ impl BrokerSessions {
     /// # Errors
     /// The rule that the request breaks, see `check_registration`. The refusal is kept for the report if the broker
     /// is known; an existing session stays.
+    #[doc(hidden)]
     pub fn register(
         &mut self,
         request: RegistrationRequest,
@@ -134,6 +135,7 @@ impl BrokerSessions {
 
     /// Notes that `principal` has asked for the log or for a registration as broker `id`, and is not authorized. If the
     /// broker is known, this is shown with its other problems, which it may explain. It changes nothing else.
+    #[doc(hidden)]
     pub fn note_unauthorized(&mut self, id: NodeId, principal: String, context: ClusterContext<'_>) {
         if self.is_known(id, context) {
             self.unauthorized.insert(id, principal);
@@ -153,6 +155,7 @@ impl BrokerSessions {
     ///
     /// # Errors
     /// `STALE_BROKER_EPOCH`: the broker has no registration of its own with this epoch. It must register again.
+    #[doc(hidden)]
     pub fn handle_heartbeat(
         &mut self,
         id: NodeId,
@@ -189,6 +192,7 @@ impl BrokerSessions {
 
     /// Handles a broker's report that these log directories have failed (KIP-858). Its session covers only the others
     /// from now on, and so will its registration.
+    #[doc(hidden)]
     pub fn handle_failed_directories(&mut self, id: NodeId, failed: &[DirectoryId]) {
         if let Some(Some(session)) = self.sessions.get_mut(&id) {
             session.request.log_dirs.retain(|directory| !failed.contains(directory));
@@ -202,17 +206,20 @@ impl BrokerSessions {
     }
 
     /// Reports that a broker's session has timed out (Kafka: `broker.session.timeout.ms`).
+    #[doc(hidden)]
     pub fn expire(&mut self, id: NodeId) {
         self.sessions.insert(id, None);
     }
 
     /// The broker's session, if it has one.
+    #[doc(hidden)]
     pub fn live(&self, id: NodeId) -> Option<&BrokerSession> {
         self.sessions.get(&id)?.as_ref()
     }
 
     /// Forgets a broker that is about to be unregistered, because it has been silent since its session expired. If it
     /// sends a heartbeat while its registration still exists, it gets a session again.
+    #[doc(hidden)]
     pub fn forget(&mut self, id: NodeId) {
         self.sessions.remove(&id);
     }
@@ -223,6 +230,7 @@ impl BrokerSessions {
     }
 
     /// The broker's last request, if it was refused.
+    #[doc(hidden)]
     pub fn refused(&self, id: NodeId) -> Option<&RefusedRequest> {
         self.refused.get(&id)
     }

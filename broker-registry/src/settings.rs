@@ -51,22 +51,28 @@ pub struct RegistrySettings {
     /// This controller's `zookeeper.metadata.migration.enable`. Before the copy, brokers in ZooKeeper mode are
     /// registered only if it is true. After the copy it is ignored, because the migration must continue whichever
     /// controller leads.
+    #[doc(hidden)]
     pub migration_enabled: bool,
     /// The listener at which this controller reaches brokers in ZooKeeper mode: its `inter.broker.listener.name`, in
     /// upper case. `None` if it sends them no requests.
+    #[doc(hidden)]
     pub inter_broker_listener: Option<String>,
     /// All voters of the quorum, this controller included.
     pub controllers: BTreeSet<NodeId>,
     /// How brokers in ZooKeeper mode are registered in the log.
+    #[doc(hidden)]
     pub register_by: RegistrationMethod,
     /// Whether this controller elects partition leaders. If so, a restarted broker is registered again only after the
     /// elections have taken its partitions away (see `has_run_ended`), because it may have lost messages in the
     /// restart.
+    #[doc(hidden)]
     pub elects_leaders: bool,
     /// Whether our quorum may have taken the controller role in ZooKeeper. From then on no broker acts as the
     /// controller, so only our quorum reacts when a broker restarts.
+    #[doc(hidden)]
     pub holds_role: bool,
     /// The operator's settings for facts that brokers don't report themselves.
+    #[doc(hidden)]
     pub operator: OperatorsSettings,
 }
 

@@ -48,6 +48,7 @@ impl<'a> ClusterContext<'a> {
 
 impl<'a> ClusterView<'a> {
     /// The log's metadata version, or the one that it will be started with.
+    #[doc(hidden)]
     pub fn metadata_version(&self) -> MetadataVersion {
         self.image.features().metadata_version().unwrap_or(self.settings.metadata_version)
     }
@@ -59,11 +60,13 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The broker's entry in `/brokers/ids`.
+    #[doc(hidden)]
     pub fn present(&self, id: NodeId) -> Option<&'a BrokerPresence> {
         self.watched?.get(&id)
     }
 
     /// The broker's registration in the log.
+    #[doc(hidden)]
     pub fn registered(&self, id: NodeId) -> Option<&'a Arc<BrokerRegistration>> {
         self.image.cluster().broker(id)
     }

@@ -39,11 +39,13 @@ pub struct QuorumIdentity {
 
 impl QuorumIdentity {
     /// The identity of Kafka's own controllers, whose marker has no log id. Only a rollback uses it, never a claim.
+    #[doc(hidden)]
     pub fn for_apache_kafka(cluster_id: &str) -> Self {
         Self { cluster_id: cluster_id.to_owned(), log_id: String::new() }
     }
 
     /// Whether this stands for Kafka's own controllers.
+    #[doc(hidden)]
     pub fn is_apache_kafka(&self) -> bool {
         self.log_id.is_empty()
     }

@@ -11,6 +11,7 @@ use crate::metadata_version::MetadataVersionRange;
 
 /// Where a fact about a broker comes from. Reports always show it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum BrokerSource {
     /// `/brokers/ids`, watched.
     ZooKeeper,
@@ -63,6 +64,7 @@ impl fmt::Display for BrokerListener {
 
 /// A broker that is alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct BrokerPresence {
     /// Where the facts in the other fields come from.
     pub source: BrokerSource,
@@ -125,6 +127,7 @@ pub trait AssignedReplicas: Send + Sync {
 
 /// A topic, and which brokers have its replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct AssignedTopic {
     /// The topic's name.
     pub name: String,
@@ -136,6 +139,7 @@ pub struct AssignedTopic {
 
 /// The replicas that brokers should have on their disks, whether or not they are alive.
 #[async_trait]
+#[doc(hidden)]
 pub trait AssignedTopics: Send + Sync {
     /// All topics that are not being deleted, by name.
     ///

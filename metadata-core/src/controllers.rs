@@ -20,11 +20,13 @@ pub struct ZooKeeperFingerprint([u8; 32]);
 
 impl ZooKeeperFingerprint {
     /// The fingerprint with this digest. All controllers must compute it in the same way.
+    #[doc(hidden)]
     pub const fn of_digest(digest: [u8; 32]) -> Self {
         Self(digest)
     }
 
     /// The digest.
+    #[doc(hidden)]
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -62,6 +64,7 @@ pub struct ControllerAnnouncement {
 
 /// How far brokers in ZooKeeper mode have acknowledged the active controller's requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct PropagationProgress {
     /// The ZooKeeper controller epoch under which the requests were sent.
     pub zk_epoch: ZkControllerEpoch,
@@ -70,6 +73,7 @@ pub struct PropagationProgress {
 }
 
 /// Informs the other controllers of changes while this one runs.
+#[doc(hidden)]
 pub trait PeerAnnouncer: Send + Sync {
     /// Announces whether this controller reaches ZooKeeper.
     fn announce_zookeeper_reachable(&self, reachable: bool);
@@ -103,6 +107,7 @@ pub trait ControllerWatch: Send {
 
     /// Where this controller makes its own announcements; `None` if there is no other controller to receive them, as in
     /// a quorum of one.
+    #[doc(hidden)]
     fn announcer(&self) -> Option<Arc<dyn PeerAnnouncer>> {
         None
     }

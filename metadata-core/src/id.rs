@@ -84,12 +84,14 @@ newtype! {
 newtype! {
     /// The decimal text of `/controller_epoch`. Brokers compare it with the epoch in controllers' requests. It does
     /// **not** fence writers; the znode's [`ZkVersion`] does.
+    #[doc(hidden)]
     ZkControllerEpoch(i32)
 }
 
 newtype! {
     /// Data version of a znode (`Stat.version`): 0 when created, incremented by each set-data. Always a version that
     /// was read or predicted; "any" is not a value of this type.
+    #[doc(hidden)]
     ZkVersion(i32)
 }
 
@@ -156,6 +158,7 @@ impl DirectoryId {
 
     /// Whether Kafka reserves the id (`DirectoryId.java`): the high half is 0 and the low half, as a signed number, is
     /// below 100.
+    #[doc(hidden)]
     pub fn is_reserved(self) -> bool {
         let (most, least) = self.0.as_u64_pair();
         most == 0 && (least as i64) < 100

@@ -17,6 +17,7 @@ pub struct KraftLeadership {
 
 /// The claimed ZooKeeper controller role: the state of `/controller_epoch` after our claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub struct ZkClaim {
     /// The text of `/controller_epoch`: used in partition states and in requests to ZooKeeper-mode brokers.
     pub epoch: ZkControllerEpoch,
@@ -27,6 +28,7 @@ pub struct ZkClaim {
 /// The highest epoch and position that ZooKeeper is known to have confirmed. Neither ever decreases in ZooKeeper,
 /// unless it is restored from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ZkWatermark {
     /// The highest value of `/controller_epoch` after a claim.
     pub epoch: ZkControllerEpoch,
@@ -50,6 +52,7 @@ pub enum StoreFence {
     /// The log's own epoch: an append under an older one is refused.
     KraftEpoch,
     /// ZooKeeper's version check of `/controller_epoch`.
+    #[doc(hidden)]
     ZooKeeper(ZkClaim),
     /// What another store checks, as a number that only it understands, for example a lease, a revision, or the version
     /// of a row.
@@ -91,6 +94,7 @@ impl ExpectedContent {
 
     /// Drops the operator's permission to overrule, which applies only to the first claim.
     #[must_use]
+    #[doc(hidden)]
     pub fn without_overruling(self) -> Self {
         match self {
             Self::LogOverruling(extent) => Self::Log(extent),

@@ -1,15 +1,13 @@
 //! Kafka's metadata, and the traits (*ports*) through which it is stored. No IO, no clock, no random numbers.
 //!
 //! - [`id`], [`uuid`]: ids, epochs, versions and offsets as types of their own.
-//! - [`record`], [`codec`]: Kafka's metadata records and their bytes, generated from `schema/`.
+//! - [`record`]: Kafka's metadata records and their bytes, generated from `schema/`.
 //! - [`image`]: all metadata at one position ([`image::MetadataImage`]) and replay ([`image::MetadataDelta`]).
 //! - [`store`]: the port [`store::MetadataStore`]; [`log`]: the port [`log::MetadataLog`]; [`leadership`]: the proof
 //!   that writing requires; [`brokers`], [`controllers`], [`projection`]: the ports to broker ids, to the voters'
 //!   announcements, and to a projection's content.
-//! - [`rollback`]: the ports of a rollback.
 //! - [`error`]: one error type for all ports. It tells whether a failed write happened.
-//! - `contract` (feature `contract`): the suite that any store can run, with the in-memory store and its deliberately
-//!   broken variants.
+//! - `contract` (feature `contract`): the suites that any store and any log can run, and both in memory.
 //!
 //! With the feature `serde`, [`id::NodeId`] is serialized as its number.
 //!
@@ -42,6 +40,7 @@
 //! `examples/follow_leaders.rs` follows a metadata log, and reports new leaders.
 
 pub mod brokers;
+#[doc(hidden)]
 pub mod codec;
 #[cfg(feature = "contract")]
 pub mod contract;
@@ -63,7 +62,9 @@ pub mod projection;
 #[doc(hidden)]
 pub mod proof_topics;
 pub mod record;
+#[doc(hidden)]
 pub mod rollback;
+#[doc(hidden)]
 pub mod secret;
 pub mod store;
 #[doc(hidden)]

@@ -93,6 +93,7 @@ impl MetadataVersion {
     }
 
     /// All metadata versions, ascending.
+    #[doc(hidden)]
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
         (Self::LOWEST.0..=Self::HIGHEST.0).map(Self)
     }
@@ -103,6 +104,7 @@ impl MetadataVersion {
     }
 
     /// The release that introduced it, for example `3.9` for `3.9-IV0`.
+    #[doc(hidden)]
     pub fn release(self) -> &'static str {
         match self.name().split_once('-') {
             Some((release, _)) => release,
@@ -112,42 +114,50 @@ impl MetadataVersion {
 
     /// Whether brokers are fenced and unfenced by `BrokerRegistrationChangeRecord`, and not by the older pair of
     /// records.
+    #[doc(hidden)]
     pub fn supports_broker_registration_change(self) -> bool {
         self >= Self::V3_3_IV2
     }
 
     /// Whether the log can record the migration state, and which brokers are in ZooKeeper mode. That is enough to
     /// continue a migration; to start one, see [`Self::supports_zk_migration_start`].
+    #[doc(hidden)]
     pub fn supports_zk_migration_state(self) -> bool {
         self >= Self::V3_4_IV0
     }
 
     /// Whether a migration may be started on an empty log.
+    #[doc(hidden)]
     pub fn supports_zk_migration_start(self) -> bool {
         self >= Self::V3_6_IV1
     }
 
     /// Whether SCRAM credentials can be stored.
+    #[doc(hidden)]
     pub fn supports_scram(self) -> bool {
         self >= Self::V3_5_IV2
     }
 
     /// Whether a smaller ISR must raise the leader epoch. During a migration it must in later versions, too.
+    #[doc(hidden)]
     pub fn requires_leader_epoch_bump_on_isr_shrink(self) -> bool {
         self < Self::V3_6_IV0
     }
 
     /// Whether delegation tokens can be stored.
+    #[doc(hidden)]
     pub fn supports_delegation_tokens(self) -> bool {
         self >= Self::V3_6_IV2
     }
 
     /// Whether brokers and replicas have log directories (KIP-858).
+    #[doc(hidden)]
     pub fn supports_directories(self) -> bool {
         self >= Self::V3_7_IV2
     }
 
     /// The version in which a [`RegisterBrokerRecord`](crate::record::RegisterBrokerRecord) is written.
+    #[doc(hidden)]
     pub fn register_broker_record_version(self) -> i16 {
         match self {
             version if version >= Self::V4_3_IV0 => 4,
@@ -160,6 +170,7 @@ impl MetadataVersion {
 
     /// The version in which a [`PartitionRecord`](crate::record::PartitionRecord) is written. The copy of a migration
     /// is an exception: Kafka writes its partitions in version 0 (`ZkMigrationClient.scala`).
+    #[doc(hidden)]
     pub fn partition_record_version(self) -> i16 {
         match self {
             version if version >= Self::V4_0_IV1 => 2,
@@ -169,12 +180,14 @@ impl MetadataVersion {
     }
 
     /// The version in which a [`PartitionChangeRecord`](crate::record::PartitionChangeRecord) is written.
+    #[doc(hidden)]
     pub fn partition_change_record_version(self) -> i16 {
         // Both records gained the same fields at the same time.
         self.partition_record_version()
     }
 
     /// Whether Kafka 3.9 runs it in production.
+    #[doc(hidden)]
     pub fn is_production(self) -> bool {
         self <= Self::LATEST_PRODUCTION
     }

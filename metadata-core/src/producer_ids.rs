@@ -12,6 +12,7 @@ use crate::record::{ProducerIdsRecord, VersionedRecord};
 
 /// How many producer ids the log skips, in case a controller in ZooKeeper mode is handing them out without our
 /// knowledge: a thousand blocks. There are enough ids to skip that many nine trillion times.
+#[doc(hidden)]
 pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
 /// How many ids a range has. They last three years at 10,000 new producers a second, and there are enough ranges for

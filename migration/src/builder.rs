@@ -110,11 +110,13 @@ impl MigrationBuilder {
     }
 
     /// Sends metadata to brokers in ZooKeeper mode. Without a channel they learn of no election.
+    #[doc(hidden)]
     pub fn channel(self, channel: Option<Arc<dyn BrokerChannel>>) -> Self {
         Self { channel, ..self }
     }
 
     /// Adds the application's own conditions for the finalization.
+    #[doc(hidden)]
     pub fn finalization_check(self, finalization_check: Option<Arc<dyn FinalizationCheck>>) -> Self {
         Self { finalization_check, ..self }
     }
@@ -131,6 +133,7 @@ impl MigrationBuilder {
     ///
     /// # Errors
     /// See [`SetupError`].
+    #[doc(hidden)]
     pub fn build_with(
         self,
         wrap: impl FnOnce(MigrationPorts) -> MigrationPorts,

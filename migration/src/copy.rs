@@ -32,6 +32,7 @@ const TRANSACTION_NAME: &str = "ZK Migration";
 
 /// How far a copy has got.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CopyProgress {
     /// Records appended so far, without Begin and End.
     pub records: u64,

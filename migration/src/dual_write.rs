@@ -38,6 +38,7 @@ const TOPIC_DELETION_WAIT: Duration = Duration::from_millis(250);
 
 /// The progress of dual-write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct DualWriteProgress {
     /// The last position that ZooKeeper acknowledged (exclusive end).
     pub acknowledged: Position,

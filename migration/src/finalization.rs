@@ -147,6 +147,7 @@ pub struct FinalizeOptions {
 /// any more. By then, what brokers have written to the store has been imported into the log. Dual-write goes on during
 /// the check, so it may wait for brokers.
 #[async_trait]
+#[doc(hidden)]
 pub trait FinalizationCheck: Send + Sync {
     /// What prevents the finalization: a text for each reason, with the way to remove it. A condition that can't be
     /// checked now is a reason too.

@@ -1,9 +1,7 @@
 //! The migration of a Kafka cluster's metadata from ZooKeeper to KRaft (KIP-866), as a library for controllers.
 //!
-//! - [`Migration`] runs it, and [`MigrationHandle`] shows its [`MigrationStatus`], pauses it, or finalizes it.
+//! - [`Migration`] runs it, and [`MigrationHandle`] shows its [`MigrationStatus`], and ends it: see [`finalization`].
 //! - [`store`] has all that it takes to write a store, and [`log`] all that it takes to write a log.
-//! - [`gate`] holds changes back while the store lags; [`finalization`] and [`rollback`] are the two ways to end.
-//! - [`propagate`] plans the requests to brokers in ZooKeeper mode.
 //!
 //! This crate depends on no particular store or log. It re-exports the crates whose types its signatures name, so it is the only
 //! dependency that a plug-in needs. Here both sides are in memory:
@@ -46,15 +44,18 @@ mod failure;
 pub mod finalization;
 mod first_configs;
 mod fixed_voters;
+#[doc(hidden)]
 pub mod gate;
 pub mod log;
 mod metadata_type;
 mod ports;
+#[doc(hidden)]
 pub mod propagate;
 #[doc(hidden)]
 pub mod registrar;
 mod replay;
 mod resignation;
+#[doc(hidden)]
 pub mod rollback;
 mod runner;
 mod shared_settings;
@@ -63,14 +64,22 @@ pub mod store;
 mod store_answers;
 mod wait_cause;
 
+#[doc(hidden)]
 pub use authority::LeaderAuthority;
-pub use broker_registry::{self, BrokerServiceKind, OperatorsSettings};
+#[doc(hidden)]
+pub use broker_registry::OperatorsSettings;
+pub use broker_registry::{self, BrokerServiceKind};
 pub use builder::{MigrationBuilder, SetupError};
-pub use driver::{DriverDecision, DriverState};
+#[doc(hidden)]
+pub use driver::DriverDecision;
+pub use driver::DriverState;
+#[doc(hidden)]
 pub use failure::chain as error_chain;
 pub(crate) use fixed_voters::FixedVoters;
 pub use metadata_type::{MetadataType, NodeKind};
+#[doc(hidden)]
 pub use ports::MigrationPorts;
+#[doc(hidden)]
 pub use registrar::RegistrarReport;
 pub use runner::{DualWritePause, Migration, MigrationHandle, MigrationOptions, RetryPolicy};
 pub use status::MigrationStatus;

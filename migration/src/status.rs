@@ -28,6 +28,7 @@ pub struct MigrationStatus {
     /// Since when the driver has been in this state.
     pub since: Instant,
     /// The last decision under this leadership; `None` before the first.
+    #[doc(hidden)]
     pub decision: Option<DriverDecision>,
     /// The migration state in the log.
     pub log_state: ZkMigrationState,
@@ -38,23 +39,28 @@ pub struct MigrationStatus {
     /// This controller's leadership, while it leads.
     pub leadership: Option<KraftLeadership>,
     /// Whether the leader may serve brokers. It is always assumed unless the log is in state MIGRATION.
+    #[doc(hidden)]
     pub authority: LeaderAuthority,
     /// Whether the brokers' own controller is known to be deposed, even if this leader has no claim at the moment.
     pub holds_role: bool,
     /// The present claim of ZooKeeper.
+    #[doc(hidden)]
     pub claimed: Option<ClaimGrant>,
     /// Why the migration is waiting; `None` while it makes progress.
     pub reason: Option<WaitReasons>,
     /// `reason` again, with the time since when the migration waits, and that of its next attempt.
+    #[doc(hidden)]
     pub waiting: Option<WaitCause>,
     /// What an operator should fix although the migration goes on, a sentence each.
     pub warnings: Vec<String>,
     /// The kind of the failure in `reason`; `None` when the reason is a finding, not a failure.
     pub blocked_by: Option<metadata_core::error::ErrorKind>,
     /// Failures in a row.
+    #[doc(hidden)]
     pub attempt: u32,
     /// When the migration is finalized automatically because no controller has the flag; `None` unless that is
     /// announced.
+    #[doc(hidden)]
     pub finalizes_at: Option<Instant>,
     /// The last copy of this process.
     pub copy: CopyProgress,
@@ -65,14 +71,18 @@ pub struct MigrationStatus {
     /// The brokers in `/brokers/ids`.
     pub brokers: BTreeMap<NodeId, BrokerPresence>,
     /// The state of each broker, judged by everything that is known of it; `None` while the brokers are unknown.
+    #[doc(hidden)]
     pub assessment: Option<ReadinessAssessment>,
     /// What the registrar has done under this leadership, and which brokers it keeps out; `None` without a registrar.
+    #[doc(hidden)]
     pub registrar: Option<RegistrarReport>,
     /// The voters of the quorum, each with its announcement; empty while they are unknown.
+    #[doc(hidden)]
     pub voters: BTreeMap<NodeId, Option<ControllerAnnouncement>>,
     /// Live brokers that have had no controller since we took the role, whether or not we can write now.
     pub unserved: Vec<NodeId>,
     /// Whether this controller serves brokers in ZooKeeper mode, so that it is worth waiting for them.
+    #[doc(hidden)]
     pub serves_brokers: bool,
 }
 

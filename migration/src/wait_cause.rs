@@ -14,6 +14,7 @@ pub struct WaitReasons {
 
 impl WaitReasons {
     /// The given reasons; `None` if there are none.
+    #[doc(hidden)]
     pub fn of(reasons: impl IntoIterator<Item = String>) -> Option<Self> {
         let reasons: Vec<_> = reasons.into_iter().collect();
         if reasons.is_empty() {
@@ -33,6 +34,7 @@ impl WaitReasons {
     }
 
     /// Whether any of the reasons contains this text.
+    #[doc(hidden)]
     pub fn contains(&self, text: &str) -> bool {
         self.reasons.iter().any(|reason| reason.contains(text))
     }
@@ -52,6 +54,7 @@ impl fmt::Display for WaitReasons {
 
 /// What the migration is waiting for.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct WaitCause {
     /// Why it is waiting.
     pub reason: WaitReasons,

@@ -11,7 +11,7 @@ use kafka_log::properties::random_directory_id;
 use kafka_log::snapshot::{SnapshotWriter, bootstrap_records};
 use kafka_log::writer::list_segments;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::NodeId;
+use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
 
 use crate::clock::now;
@@ -21,6 +21,24 @@ use crate::sidecar::Sidecar;
 /// interruption.
 const OWN_NAMES: [&str; 6] =
     [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
+
+/// Whose a data directory is, according to its `meta.properties`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DirectoryIdentity {
+    /// The node that the directory belongs to.
+    pub node_id: NodeId,
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The directory's own id. It is only missing in files of old Kafka versions.
+    pub directory_id: Option<DirectoryId>,
+}
+
+impl DirectoryIdentity {
+    pub(crate) fn of(MetaProperties { node_id, cluster_id, directory_id }: MetaProperties) -> Self {
+        Self { node_id, cluster_id, directory_id }
+    }
+}
 
 /// The name of something in a directory that we did not create, if there is anything.
 pub(crate) fn foreign_content(layout: &DirectoryLayout) -> Result<Option<String>> {

@@ -35,6 +35,7 @@ use crate::clock::now;
 use crate::codec::ByteBlob;
 use crate::error::unavailable;
 use crate::format;
+use crate::format::DirectoryIdentity;
 use crate::health::LogHealth;
 pub use crate::open::RecoveryReport;
 use crate::open::{self, LogThreads, PeerServices, StartedLog};
@@ -138,9 +139,10 @@ impl KraftLog {
         node_id: NodeId,
         cluster_id: &str,
         metadata_version: MetadataVersion,
-    ) -> Result<MetaProperties> {
+    ) -> Result<DirectoryIdentity> {
         let layout = DirectoryLayout::new(data_dir.as_ref());
         format::format(&FileSystem::default(), &layout, node_id, cluster_id, metadata_version)
+            .map(DirectoryIdentity::of)
     }
 
     /// The name of a file or folder that prevents a directory from being formatted, because neither we nor the file
@@ -157,8 +159,9 @@ impl KraftLog {
     ///
     /// # Errors
     /// `Corrupt`: the `meta.properties` is malformed. `Unavailable`: it can't be read.
-    pub fn properties(data_dir: impl AsRef<Path>) -> Result<Option<MetaProperties>> {
-        MetaProperties::read(&DirectoryLayout::new(data_dir.as_ref()).meta_properties())
+    pub fn properties(data_dir: impl AsRef<Path>) -> Result<Option<DirectoryIdentity>> {
+        let properties = MetaProperties::read(&DirectoryLayout::new(data_dir.as_ref()).meta_properties())?;
+        Ok(properties.map(DirectoryIdentity::of))
     }
 
     /// Opens a formatted data directory. If this is the only voter, it is the leader when this returns, and everything
@@ -205,6 +208,7 @@ impl KraftLog {
     }
 
     /// What was repaired when the log was opened.
+    #[doc(hidden)]
     pub fn recovery(&self) -> &RecoveryReport {
         &self.recovery
     }
@@ -225,6 +229,7 @@ impl KraftLog {
 
     /// The furthest position that ZooKeeper has confirmed to any leader of this log, as far as this member knows. The
     /// leader's store raises it through this sender. A new value is committed at once, but at most four times a second.
+    #[doc(hidden)]
     pub fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
         self.watermark.known.clone()
     }
@@ -234,11 +239,13 @@ impl KraftLog {
     ///
     /// # Errors
     /// `Unavailable`, with an unknown outcome: this member no longer leads, or the log has stopped.
+    #[doc(hidden)]
     pub async fn commit_watermark(&self, end_offset: Offset) -> Result<()> {
         self.watermark.commit_up_to(end_offset).await
     }
 
     /// The options with which the log was opened.
+    #[doc(hidden)]
     pub fn options(&self) -> &KraftLogOptions {
         &self.options
     }
@@ -289,6 +296,7 @@ impl KraftLog {
     }
 
     /// The state of the quorum, as this member sees it.
+    #[doc(hidden)]
     pub fn quorum(&self) -> QuorumStatus {
         let LeaderAndEpoch { leader, epoch, .. } = *self.leadership.borrow();
         let members = self.members.borrow().clone();
@@ -336,6 +344,7 @@ impl KraftLog {
 
     /// The log's own id, which is the same on all members: the id of its first leader's data directory. `None` until
     /// there has been a leader.
+    #[doc(hidden)]
     pub fn log_id(&self) -> Option<DirectoryId> {
         self.members.borrow().log_id()
     }
@@ -354,6 +363,7 @@ impl KraftLog {
     }
 
     /// The address where this controller listens for others, if it does.
+    #[doc(hidden)]
     pub fn listens_at(&self) -> Option<SocketAddr> {
         self.peers.as_ref().map(|peers| peers.listens_at)
     }
@@ -367,6 +377,7 @@ impl KraftLog {
     /// does not listen, or `id` is its own; `Conflict`: it is already a voter, or another change is in progress;
     /// `Unavailable`: it can't be reached, refuses, or does not receive the log in time, in which case it may be a
     /// member without a vote. Unknown: `Unavailable`: the change was not committed in time.
+    #[doc(hidden)]
     pub async fn add_voter(&self, id: NodeId, address: &str) -> Result<()> {
         let probe = match &self.peers {
             Some(peers) => peers.announcing.now(),
@@ -380,6 +391,7 @@ impl KraftLog {
     ///
     /// # Errors
     /// As [`Self::add_voter`]; `Conflict`: it is not a member; `Invalid`: it is the only voter.
+    #[doc(hidden)]
     pub async fn remove_voter(&self, id: NodeId) -> Result<()> {
         self.membership_changer()?.remove(id).await
     }
@@ -470,6 +482,7 @@ impl KraftLog {
 
     /// Waits for at most `within` until the members in `of` have everything in this leader's Raft log. Returns all
     /// members that have it by then, including this one.
+    #[doc(hidden)]
     pub async fn wait_until_replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
         let mut metrics = self.raft.metrics();
         let last_index = metrics.borrow_watched().last_log_index;
@@ -527,6 +540,7 @@ impl KraftLog {
     /// # Errors
     /// `Unavailable`: the snapshot can't be written, and the log goes on without it. `Unavailable` or `Corrupt`: the
     /// log has stopped, now or earlier.
+    #[doc(hidden)]
     pub async fn take_snapshot(&self) -> Result<Position> {
         let stopped_error = || self.health.error(WriteOutcome::NotApplied);
         let mut view = self.view.clone();
@@ -559,6 +573,7 @@ impl KraftLog {
     ///
     /// The election is that of a transfer, in which the voters don't wait for the leader's lease to end. Nothing relies on that
     /// lease: reads are confirmed by a majority, and writes are fenced by their epoch.
+    #[doc(hidden)]
     pub async fn take_leadership(&self) -> bool {
         let mut leadership = self.leadership.clone();
         // The voters refuse a member that lacks the leader's newest entry.
@@ -579,6 +594,7 @@ impl KraftLog {
 
     /// Passes the leadership to another voter, so that this one can be stopped without the pause of an election timeout. Returns once
     /// that voter leads, or after a second. Does nothing if this member is not the active leader, is the only voter, or the log is sealed.
+    #[doc(hidden)]
     pub async fn transfer_leadership(&self) {
         let mut leadership = self.leadership.clone();
         let LeaderAndEpoch { epoch, active, .. } = *leadership.borrow();

@@ -37,20 +37,18 @@
 //! Kafka log is synced, then the sidecar is written, then Raft's log is purged. After a crash, the next open cuts
 //! everything after the sidecar's position and applies it again.
 //!
-//! # Modules
-//!
-//! Kafka's own formats are in [`kafka_log`].
-//!
-//! - `raftlog`: Raft's own log. `sidecar`: connects the two logs.
-//! - `fetch`: what brokers get from the log.
-//! - `peer`: communication between controllers.
-//! - `quorum`: openraft's types, group commit, and the state machine that derives the Kafka log from Raft's.
-//! - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
-//! - `cache`: the image in sled, never the only copy.
-//! - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
-//! - `codec`: the only module that uses bincode.
-//!
 //! `examples/topic_log.rs` keeps topics in a log on disk.
+
+// Kafka's own formats are in `kafka_log`.
+//
+// - `raftlog`: Raft's own log. `sidecar`: connects the two logs.
+// - `fetch`: what brokers get from the log.
+// - `peer`: communication between controllers.
+// - `quorum`: openraft's types, group commit, and the state machine that derives the Kafka log from Raft's.
+// - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
+// - `cache`: the image in sled, never the only copy.
+// - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
+// - `codec`: the only module that uses bincode.
 
 mod cache;
 mod clock;
@@ -78,6 +76,7 @@ mod supervision;
 pub mod testkit;
 mod watermark;
 
+pub use format::DirectoryIdentity;
 pub use kraft_log::{KraftLog, RecoveryReport};
 #[cfg(feature = "tls")]
 pub use options::PeerTls;

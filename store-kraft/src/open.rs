@@ -60,6 +60,7 @@ const RAFT_SEGMENT_BYTES: u64 = 64 << 20;
 /// What was found and repaired when the log was opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct RecoveryReport {
     /// The end of Raft's log was torn by an interrupted append that was never acknowledged. It was cut.
     pub torn_raft_log: Option<FileDamage>,

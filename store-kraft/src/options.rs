@@ -11,10 +11,13 @@ use metadata_core::metadata_version::MetadataVersionRange;
 
 /// Default size of a segment, 64 MiB. With Kafka's default of 1 GiB (`metadata.log.segment.bytes`) the log would take
 /// that much space whatever the retention is, because only closed segments are removed.
+#[doc(hidden)]
 pub const SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
 /// Kafka's minimum size of a segment, 8 MiB (`MetadataLogConfig`), because a batch must fit.
+#[doc(hidden)]
 pub const SEGMENT_BYTES_MIN: u64 = 8 << 20;
 /// Kafka's maximum size of a segment, because it counts a segment's bytes in 31 bits.
+#[doc(hidden)]
 pub const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// The directory of a controller's log, its limits, and the other controllers. All sizes are in bytes.
@@ -39,11 +42,14 @@ pub struct KraftLogOptions {
     pub retention_bytes: u64,
     /// Above this total, a [`hold`](metadata_core::log::MetadataLog::hold) is given up: see
     /// [`hold_given_up`](crate::KraftLog::hold_given_up).
+    #[doc(hidden)]
     pub hold_bytes: u64,
     /// The sidecar is written after this many bytes of Raft's log, which is also how much is applied again after a
     /// crash.
+    #[doc(hidden)]
     pub sidecar_every: u64,
     /// Whether the image is cached in a `sled` database, which makes the next open faster.
+    #[doc(hidden)]
     pub cache: bool,
     /// How to communicate with the other controllers; `None` for a quorum that always has one member.
     pub peers: Option<PeerOptions>,
@@ -68,11 +74,13 @@ pub struct PeerOptions {
     ///   take precedence over those in the log.
     pub voters: BTreeMap<NodeId, String>,
     /// Heartbeat and election timeouts.
+    #[doc(hidden)]
     pub timeouts: QuorumTimeouts,
     /// How connections are secured.
     pub security: PeerSecurity,
     /// The ids of earlier logs of these controllers. A controller that still runs on one of them is refused. Otherwise
     /// the new quorum would remember that controller's old data directory, and refuse its new one for ever.
+    #[doc(hidden)]
     pub ended_logs: BTreeSet<DirectoryId>,
 }
 
@@ -104,6 +112,7 @@ pub enum PeerSecurity {
 /// The files for TLS between controllers, all of them PEM.
 #[cfg(feature = "tls")]
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct PeerTls {
     /// The certificates of the authorities that signed the controllers' certificates.
     pub authorities: PathBuf,
@@ -114,12 +123,21 @@ pub struct PeerTls {
     pub key: PathBuf,
 }
 
+#[cfg(feature = "tls")]
+impl PeerTls {
+    /// TLS with these files. The certificate and its key may be in the same one.
+    pub fn new(authorities: impl Into<PathBuf>, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        Self { authorities: authorities.into(), certificate: certificate.into(), key: key.into() }
+    }
+}
+
 /// Heartbeat and election timeouts of a quorum. The range from `election_min` to `election_max` is divided into five
 /// parts, and each voter uses one of them, according to its place among [`PeerOptions::voters`], so that two voters
 /// don't keep competing. When the leader goes silent, a voter waits until the end of its part (the leader's lease),
 /// then for a random time within its part, and then asks whether it would be elected. After
 /// elections without a winner it waits longer, up to four times `election_max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct QuorumTimeouts {
     /// The interval of the leader's heartbeats.
     pub heartbeat: Duration,

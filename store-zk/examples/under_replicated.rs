@@ -4,29 +4,20 @@
 
 use std::error::Error;
 use std::io::Write;
-use std::sync::Arc;
 
 use fencing::QuorumIdentity;
 use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::store::MetadataStore as _;
-use store_zk::client::ZkConnector;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::znodes::znode::password::PasswordSecret;
-use store_zk::{ZkStore, ZkStoreOptions};
+use store_zk::{ZkConnection, ZkStore, ZkStoreOptions};
 
-pub(crate) async fn run(
-    connector: Arc<dyn ZkConnector>,
-    secret: Option<&str>,
-    out: &mut dyn Write,
-) -> Result<(), Box<dyn Error>> {
+pub(crate) async fn run(connection: &ZkConnection, out: &mut dyn Write) -> Result<(), Box<dyn Error>> {
     // Only a claim uses the quorum.
     let quorum = QuorumIdentity { cluster_id: String::new(), log_id: String::new() };
-    let mut options = ZkStoreOptions::new(quorum, [NodeId(3000)].into());
-    options.secret = secret.map(PasswordSecret::new);
+    let store = ZkStore::connect(connection, ZkStoreOptions::new(quorum, [NodeId(3000)].into())).await?;
 
     let mut records = Vec::new();
-    let position = ZkStore::new(connector, options).load(&mut records).await?;
+    let position = store.load(&mut records).await?;
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     delta.replay_all(&records)?;
     let image = delta.apply(position, TimestampMs(0));
@@ -50,6 +41,9 @@ pub(crate) async fn run(
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).ok_or("usage: under_replicated HOST:PORT[/chroot] [SECRET]")?;
-    let connector = ZkClientConfig::from_connect_string(&address)?.connector()?;
-    run(connector, std::env::args().nth(2).as_deref(), &mut std::io::stdout()).await
+    let mut connection = ZkConnection::from_connect_string(&address)?;
+    if let Some(secret) = std::env::args().nth(2) {
+        connection = connection.with_password_secret(&secret);
+    }
+    run(&connection, &mut std::io::stdout()).await
 }

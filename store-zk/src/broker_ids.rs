@@ -39,6 +39,7 @@ pub struct ZkBrokerIds {
 
 impl ZkBrokerIds {
     /// Creates a watch that has not read anything yet.
+    #[doc(hidden)]
     pub fn new(connector: Arc<dyn ZkConnector>) -> Self {
         Self { connector, session: None, watch: None, last_reported: None }
     }
@@ -154,18 +155,21 @@ async fn read_registrations(
 }
 
 fn unreadable_presence(czxid: i64, reason: String) -> BrokerPresence {
-    BrokerPresence { malformed: Some(reason), ..BrokerPresence::in_zookeeper(czxid) }
+    let mut presence = BrokerPresence::in_zookeeper(czxid);
+    presence.malformed = Some(reason);
+    presence
 }
 
 fn decode_presence(data: &[u8], czxid: i64) -> BrokerPresence {
     match BrokerIdZnode::decode(data) {
-        Ok(broker) => BrokerPresence {
-            metadata_versions: broker.metadata_versions(),
-            endpoints: broker.endpoints.into_iter().map(Into::into).collect(),
-            rack: broker.rack,
-            cluster_id: broker.cluster_id,
-            ..BrokerPresence::in_zookeeper(czxid)
-        },
+        Ok(broker) => {
+            let mut presence = BrokerPresence::in_zookeeper(czxid);
+            presence.metadata_versions = broker.metadata_versions();
+            presence.endpoints = broker.endpoints.into_iter().map(Into::into).collect();
+            presence.rack = broker.rack;
+            presence.cluster_id = broker.cluster_id;
+            presence
+        }
         Err(reason) => unreadable_presence(czxid, reason.to_string()),
     }
 }

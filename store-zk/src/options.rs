@@ -25,24 +25,32 @@ pub struct ZkStoreOptions {
     /// The log's metadata version, which determines what it can hold of ZooKeeper's content.
     pub metadata_version: MetadataVersion,
     /// `password.encoder.secret` of the brokers.
+    #[doc(hidden)]
     pub secret: Option<PasswordSecret>,
     /// Whether a load gives an id to topics without one instead of refusing them: see `ZnodeImporter::with_topic_ids_of`.
     /// Only valid while no broker runs.
+    #[doc(hidden)]
     pub derives_topic_ids: bool,
     /// Ids of topics without an id in their znode: see `ZnodeImporter::with_known_topic_ids`.
+    #[doc(hidden)]
     pub known_topic_ids: Arc<BTreeMap<String, TopicId>>,
     /// Which values of topic configs brokers refuse: see `ZnodeImporter::with_topic_configs_checked_by`. By default
     /// nothing is checked.
+    #[doc(hidden)]
     pub check_topic_config: TopicConfigCheck,
     /// `delete.topic.enable`: see `ZnodeImporter::with_topics_deleted`.
+    #[doc(hidden)]
     pub delete_topics: bool,
     /// Whether brokers keep writing settings themselves after the claim. Brokers without migration settings do, because
     /// they take the claiming controller for one in ZooKeeper mode. ZooKeeper then decides the order of changes, and
     /// the store's writers offer [`SharedSettings`](metadata_core::store::SharedSettings).
+    #[doc(hidden)]
     pub brokers_write: bool,
     /// How the claiming controller appears in `/brokers/ids`.
+    #[doc(hidden)]
     pub registration: ControllerZnodeRegistration,
     /// `zookeeper.set.acl`: whether new znodes get access lists.
+    #[doc(hidden)]
     pub secure: bool,
     /// The largest request that the servers accept, in bytes: their `jute.maxbuffer` minus a margin.
     pub request_size_max: usize,
@@ -51,12 +59,15 @@ pub struct ZkStoreOptions {
     pub deletions_share_max: f64,
     /// Whether a full sync may settle a partition that has had one leader in the log and another in ZooKeeper, although
     /// one of them then truncates messages that it has acknowledged. Otherwise it fails, and names the partition.
+    #[doc(hidden)]
     pub accepts_loss: bool,
     /// Returns the current time. It only matters for the age of change notifications.
+    #[doc(hidden)]
     pub now: fn() -> TimestampMs,
     /// The highest epoch and position that ZooKeeper has confirmed. The store raises this watermark, and compares
     /// ZooKeeper with it at each claim to detect a restore from a backup. For that to work across elections and
     /// restarts, share it with the quorum and persist it.
+    #[doc(hidden)]
     pub watermark: watch::Sender<Option<ZkWatermark>>,
 }
 
@@ -89,6 +100,7 @@ impl ZkStoreOptions {
     }
 
     /// Who decides the settings in ZooKeeper.
+    #[doc(hidden)]
     pub fn settings(&self) -> SettingsAuthority {
         if self.brokers_write { SettingsAuthority::InZooKeeper } else { SettingsAuthority::FromTheLog }
     }

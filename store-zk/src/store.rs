@@ -61,8 +61,15 @@ pub struct ZkStore {
     restore: Arc<RestoreFlags>,
 }
 
+impl std::fmt::Debug for ZkStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ZkStore").field("zookeeper", &self.connector.describe()).finish_non_exhaustive()
+    }
+}
+
 impl ZkStore {
     /// Creates a store for the connector's ZooKeeper, and doesn't connect yet.
+    #[doc(hidden)]
     pub fn new(connector: Arc<dyn ZkConnector>, options: ZkStoreOptions) -> Self {
         Self {
             connector,
@@ -158,6 +165,7 @@ impl ZkStore {
     }
 
     /// The options that the store was created with.
+    #[doc(hidden)]
     pub fn options(&self) -> &ZkStoreOptions {
         &self.options
     }

@@ -4,6 +4,7 @@
 //! - `codegen` generates the record types of `metadata-core` from their table;
 //! - `suite` runs every test and reports the result of each;
 //! - `ci` runs every check;
+//! - `interface` guards what the stable crates show;
 //! - `proof` chooses the scenarios for a change, which `git` finds;
 //! - `fuzz` runs the fuzzers;
 //! - `dist` builds the release files;
@@ -18,6 +19,7 @@ mod columns;
 mod dist;
 mod fuzz;
 mod git;
+mod interface;
 mod outcome;
 #[cfg(test)]
 mod plain_code;
@@ -64,6 +66,8 @@ enum XtaskVerb {
     Fix,
     /// Generate the record types from their table
     Codegen(codegen::CodegenArgs),
+    /// Check the interface of the stable crates, announce its breaks, or record a release
+    Interface(verb::interface::InterfaceArgs),
     /// Build the release files: a static program, an archive and a Debian package
     Dist,
 }
@@ -78,6 +82,7 @@ impl XtaskVerb {
             Self::Fuzz(_) => "fuzz",
             Self::Fix => "fix",
             Self::Codegen(_) => "codegen",
+            Self::Interface(_) => "interface",
             Self::Dist => "dist",
         }
     }
@@ -91,6 +96,7 @@ impl XtaskVerb {
             Self::Fuzz(args) => fuzz::run(args).await,
             Self::Fix => fix::run(),
             Self::Codegen(args) => codegen::run(&args).map(|message| TaskOutcome::default().add_line(message)),
+            Self::Interface(args) => verb::interface::run(args).await,
             Self::Dist => dist::run(),
         }
     }

@@ -87,11 +87,9 @@ fn decide_with_session(
         return fence(registered, ChangeReason::Duplicate);
     }
 
-    let wanted = BrokerRegistration {
-        in_controlled_shutdown: registered.in_controlled_shutdown,
-        cordoned_directories: registered.cordoned_directories.clone(),
-        ..request.to_registration(registered.epoch, registered.fenced)
-    };
+    let mut wanted = request.to_registration(registered.epoch, registered.fenced);
+    wanted.in_controlled_shutdown = registered.in_controlled_shutdown;
+    wanted.cordoned_directories.clone_from(&registered.cordoned_directories);
     // Compare only what the log can hold. Otherwise a broker that reports more would be registered again and again.
     let record_version = view.metadata_version().register_broker_record_version();
     let wanted = BrokerRegistration::from(&wanted.to_record(id, record_version));

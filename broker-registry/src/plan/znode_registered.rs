@@ -50,11 +50,9 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
             Some((register_and_unfence(wanted, znode_epoch), ChangeReason::Restarted))
         }
         Some(previous) if !has_same_content(previous, &wanted) => {
-            let wanted = BrokerRegistration {
-                fenced: previous.fenced,
-                in_controlled_shutdown: previous.in_controlled_shutdown,
-                ..wanted
-            };
+            let mut wanted = wanted;
+            wanted.fenced = previous.fenced;
+            wanted.in_controlled_shutdown = previous.in_controlled_shutdown;
             Some((register_and_unfence(wanted, RegistrationEpoch::Known(previous.epoch)), ChangeReason::Changed))
         }
         Some(previous) if previous.fenced => {
@@ -84,18 +82,12 @@ fn registration_from_znode(
         let range = FeatureRange { min: known.value.min(), max: known.value.max() };
         (MetadataVersion::FEATURE_NAME.to_owned(), range)
     });
-    Some(BrokerRegistration {
-        epoch: BrokerEpoch(czxid),
-        incarnation_id: watched_incarnation(czxid),
-        endpoints: convert_listeners(presence).ok()?.into_iter().collect(),
-        features: features.into_iter().collect::<BTreeMap<_, _>>(),
-        rack: presence.rack.clone(),
-        fenced: true,
-        in_controlled_shutdown: false,
-        is_migrating_zk_broker: true,
-        directories: Vec::new(),
-        cordoned_directories: None,
-    })
+    let mut registration = BrokerRegistration::new(BrokerEpoch(czxid), watched_incarnation(czxid));
+    registration.endpoints = convert_listeners(presence).ok()?.into_iter().collect();
+    registration.features = features.into_iter().collect::<BTreeMap<_, _>>();
+    registration.rack.clone_from(&presence.rack);
+    registration.is_migrating_zk_broker = true;
+    Some(registration)
 }
 
 fn has_same_content(one: &BrokerRegistration, other: &BrokerRegistration) -> bool {

@@ -56,19 +56,14 @@ impl RegistrationRequest {
 
     /// The registration that this request leads to, with the given epoch.
     pub fn to_registration(&self, epoch: BrokerEpoch, fenced: bool) -> BrokerRegistration {
-        let mut directories = self.log_dirs.clone();
-        directories.sort();
-        BrokerRegistration {
-            epoch,
-            incarnation_id: self.incarnation_id,
-            endpoints: self.listeners.clone(),
-            features: self.features.clone(),
-            rack: self.rack.clone(),
-            fenced,
-            in_controlled_shutdown: false,
-            is_migrating_zk_broker: self.is_migrating_zk_broker,
-            directories,
-            cordoned_directories: None,
-        }
+        let mut registration = BrokerRegistration::new(epoch, self.incarnation_id);
+        registration.endpoints.clone_from(&self.listeners);
+        registration.features.clone_from(&self.features);
+        registration.rack.clone_from(&self.rack);
+        registration.fenced = fenced;
+        registration.is_migrating_zk_broker = self.is_migrating_zk_broker;
+        registration.directories.clone_from(&self.log_dirs);
+        registration.directories.sort();
+        registration
     }
 }

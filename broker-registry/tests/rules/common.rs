@@ -139,7 +139,15 @@ impl World {
 pub(crate) fn znode(id: i32, czxid: i64) -> BrokerPresence {
     let listener =
         BrokerListener { host: Some(format!("b{id}.example")), port: 9092, security_protocol: "PLAINTEXT".into() };
-    BrokerPresence { endpoints: [("PLAINTEXT".into(), listener)].into(), ..BrokerPresence::in_zookeeper(czxid) }
+    let mut presence = BrokerPresence::in_zookeeper(czxid);
+    presence.endpoints = [("PLAINTEXT".into(), listener)].into();
+    presence
+}
+
+/// The same entry, if it can't be parsed.
+pub(crate) fn unreadable(mut presence: BrokerPresence) -> BrokerPresence {
+    presence.malformed = Some("no port".into());
+    presence
 }
 
 pub(crate) fn incarnation(number: u64) -> IncarnationId {

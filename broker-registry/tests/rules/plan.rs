@@ -22,7 +22,8 @@ fn a_broker_in_zookeeper_is_registered_field_by_field_as_a_migrating_one() {
     let mut world = World::new();
     world.settings.operator.inter_broker_protocol = Some(MetadataVersionRange::only(MetadataVersion::V3_9_IV0));
     let ssl = BrokerListener { host: Some("::1".into()), port: 9093, security_protocol: "SASL_SSL".into() };
-    let mut presence = BrokerPresence { rack: Some("r1".into()), ..znode(7, 5) };
+    let mut presence = znode(7, 5);
+    presence.rack = Some("r1".into());
     presence.endpoints.insert("EXTERNAL".into(), ssl);
     world.watch(7, presence);
     let planned = plan_registrations(&world.view());
@@ -199,10 +200,9 @@ fn an_unfit_broker_is_kept_out_or_fenced_and_named() {
 
 #[test]
 fn an_entry_that_can_not_be_understood_changes_nothing() {
-    for malformed in [
-        BrokerPresence { malformed: Some("no port".into()), ..BrokerPresence::in_zookeeper(0) },
-        BrokerPresence { malformed: Some("no port".into()), ..znode(1, 5) },
-    ] {
+    for malformed in
+        [crate::common::unreadable(BrokerPresence::in_zookeeper(0)), crate::common::unreadable(znode(1, 5))]
+    {
         let mut world = World::new();
         world.watch(1, malformed.clone());
         world.settle();

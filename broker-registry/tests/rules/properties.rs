@@ -46,7 +46,7 @@ fn happens(world: &mut World, happening: &LifeEvent) {
         LifeEvent::Comes { id, czxid } => world.come(*id, *czxid),
         LifeEvent::Goes(id) => world.leave(*id),
         LifeEvent::Malforms(id) => {
-            world.watch(*id, BrokerPresence { malformed: Some("odd".into()), ..BrokerPresence::in_zookeeper(0) });
+            world.watch(*id, crate::common::unreadable(BrokerPresence::in_zookeeper(0)));
         }
         LifeEvent::Blinds => world.watched = None,
         LifeEvent::Asks { id, number, zk: true } => {

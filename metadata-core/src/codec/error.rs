@@ -193,6 +193,7 @@ impl fmt::Display for FieldPath {
 
 impl DecodeError {
     /// An error at the byte `offset`, without record and field so far.
+    #[doc(hidden)]
     pub fn new(offset: usize, reason: DecodeReason) -> Self {
         Self { place: FieldPath::default(), offset, reason }
     }
@@ -234,6 +235,7 @@ impl DecodeError {
     }
 
     /// What is wrong.
+    #[doc(hidden)]
     pub fn reason(&self) -> DecodeReason {
         self.reason
     }
@@ -249,6 +251,7 @@ impl std::error::Error for DecodeError {}
 
 impl EncodeError {
     /// An error without record and field so far.
+    #[doc(hidden)]
     pub fn new(reason: EncodeReason) -> Self {
         Self { place: FieldPath::default(), reason }
     }
@@ -285,6 +288,7 @@ impl EncodeError {
     }
 
     /// What is wrong.
+    #[doc(hidden)]
     pub fn reason(&self) -> EncodeReason {
         self.reason
     }

@@ -8,6 +8,7 @@ use super::{DecodeError, DecodeReason, EncodeError, EncodeReason, SliceReader};
 
 /// A tagged field that this code does not know. A newer Kafka wrote it; it is kept and written back.
 #[derive(Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct RawTag {
     /// The field's number.
     pub tag: u32,
@@ -30,6 +31,7 @@ pub struct UnknownTags(Box<[RawTag]>);
 impl UnknownTags {
     /// The given fields. Their numbers must ascend and be none that the struct knows; otherwise the struct can't be
     /// written.
+    #[doc(hidden)]
     pub fn new(tags: Vec<RawTag>) -> Self {
         Self(tags.into_boxed_slice())
     }
@@ -40,6 +42,7 @@ impl UnknownTags {
     }
 
     /// The fields, by ascending number.
+    #[doc(hidden)]
     pub fn iter(&self) -> std::slice::Iter<'_, RawTag> {
         self.0.iter()
     }

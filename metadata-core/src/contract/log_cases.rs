@@ -128,6 +128,7 @@ pub fn run_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>)
 /// # Panics
 /// When there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
+#[doc(hidden)]
 pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) -> Result<(), BrokenPromise> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
     let passed = super::run_in_runtime(pin!(async {

@@ -17,6 +17,7 @@ use crate::store::{TransactionPart, WriteReceipt};
 /// One bug, built into [`MemLog`] on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum LogMutant {
     /// An append of another epoch is accepted.
     StaleEpochAccepted,
@@ -118,6 +119,7 @@ impl MemLog {
     }
 
     /// An empty log that has this bug.
+    #[doc(hidden)]
     pub fn broken(mutant: LogMutant) -> Self {
         Self { mutant: Some(mutant), ..Self::new() }
     }
@@ -151,6 +153,7 @@ impl MemLog {
 
     /// A separate log with only the batches up to `end_offset` (exclusive), like an old copy of the data directory. It
     /// has no leader.
+    #[doc(hidden)]
     pub fn old_copy(&self, end_offset: Offset) -> Self {
         let copy = Self { mutant: self.mutant, ..Self::new() };
         {
@@ -172,6 +175,7 @@ impl MemLog {
     }
 
     /// Leaves the log without a leader.
+    #[doc(hidden)]
     pub fn resign(&self) {
         self.leader.send_modify(|leader| {
             leader.leader = None;
@@ -180,22 +184,26 @@ impl MemLog {
     }
 
     /// Loses the answers of the next `count` appends: the append happens, but its receipt reports an unknown outcome.
+    #[doc(hidden)]
     pub fn lose_replies(&self, count: usize) {
         self.state().replies_to_lose = count;
     }
 
     /// Keeps only the present image, as after a snapshot. It ignores any hold on older records.
+    #[doc(hidden)]
     pub fn purge(&self) {
         let mut state = self.state();
         state.start = state.end();
     }
 
     /// Fails every read of batches from now on, as a damaged segment does.
+    #[doc(hidden)]
     pub fn fail_reads(&self) {
         self.state().fails_reads = true;
     }
 
     /// Fails every [`MetadataLog::end`] from now on, as a leader does that has been replaced and does not know it yet.
+    #[doc(hidden)]
     pub fn fail_confirmations(&self) {
         self.state().fails_confirmations = true;
     }

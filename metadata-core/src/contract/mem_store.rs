@@ -86,6 +86,7 @@ impl MemStore {
     }
 
     /// An empty store that breaks one promise.
+    #[doc(hidden)]
     pub fn broken(mutant: StoreMutant) -> Self {
         Self { mutant: Some(mutant), ..Self::default() }
     }
@@ -99,6 +100,7 @@ impl MemStore {
 
     /// Makes the store report this capability, without changing how it behaves.
     #[must_use]
+    #[doc(hidden)]
     pub fn declaring(self, capability: StoreCapability) -> Self {
         Self { declared: Some(capability), ..self }
     }
@@ -115,11 +117,13 @@ impl MemStore {
 
     /// Refuses the next `count` batches as if the server could not be reached. They do not happen, but the writer can't
     /// know that.
+    #[doc(hidden)]
     pub fn fail_batches(&self, count: usize) {
         self.state().batches_to_fail = count;
     }
 
     /// The next `count` batches happen, and the writer gets no answer.
+    #[doc(hidden)]
     pub fn lose_answers(&self, count: usize) {
         self.state().answers_to_lose = count;
     }

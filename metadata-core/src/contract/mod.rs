@@ -20,10 +20,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+#[doc(hidden)]
 pub use cases::{CASES, CaseOutcome, StoreCase};
 pub use log_cases::{LogHarness, check_log_case, log_case_names, run_log_case};
 pub use mem_log::{LogMutant, MemLog};
 pub use mem_store::{MemStore, leadership};
+#[doc(hidden)]
 pub use mutant::{DeletableFamily, KraftOnly, StoreMutant};
 pub use split_mix::SplitMix64;
 pub use workload::ChangeWorkload;
@@ -127,6 +129,7 @@ pub fn case_names() -> Vec<&'static str> {
 /// What a case has expected of a store or a log, and what it has found.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
+#[doc(hidden)]
 pub struct BrokenPromise(String);
 
 impl BrokenPromise {
@@ -163,6 +166,7 @@ pub fn run_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) {
 /// # Panics
 /// When there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
+#[doc(hidden)]
 pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) -> Result<CaseOutcome, BrokenPromise> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
     run_in_runtime(pin!(async {

@@ -60,12 +60,14 @@ impl ChangeWorkload {
 
     /// The workload of this seed, including changes that only KRaft can hold: registrations, finalized features, log
     /// directories, eligible leader replicas. It needs a metadata version of [`MetadataVersion::V4_0_IV1`] or later.
+    #[doc(hidden)]
     pub fn of_kraft(seed: u64) -> Self {
         Self { includes_kraft_only: true, ..Self::new(seed) }
     }
 
     /// Mixes the log's end offset (exclusive) into the random state, so that running a seed again on its own result gives
     /// different ids.
+    #[doc(hidden)]
     pub fn at(mut self, end: Offset) -> Self {
         self.random.0 ^= Self::new(end.0.unsigned_abs()).next_u64();
         self

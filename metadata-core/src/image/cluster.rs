@@ -14,6 +14,7 @@ use crate::record::{
 
 /// The broker epoch that marks a registration as a controller's: see [`ClusterImage::listed_controllers`]. No real
 /// broker has it, because a broker's epoch is a log offset or a ZooKeeper zxid, and so never negative.
+#[doc(hidden)]
 pub const LISTED_CONTROLLER_EPOCH: BrokerEpoch = BrokerEpoch(-2);
 
 /// The address of a listener, and its security protocol.
@@ -38,6 +39,7 @@ pub struct FeatureRange {
 
 /// A broker as registered with the KRaft controller (Kafka: `BrokerRegistration`).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct BrokerRegistration {
     /// The registration's epoch: the offset of its record.
     pub epoch: BrokerEpoch,
@@ -63,6 +65,7 @@ pub struct BrokerRegistration {
 
 /// A controller as registered with the active one (KIP-919).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ControllerRegistration {
     /// The id of the controller's process.
     pub incarnation_id: IncarnationId,
@@ -95,12 +98,14 @@ impl ClusterImage {
 
     /// The controllers that are registered as brokers, only so that Kafka's brokers list them to their clients. They are not among
     /// [`Self::brokers`], so that no decision can take one for a broker.
+    #[doc(hidden)]
     pub fn listed_controllers(&self) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
         self.listed_controllers.iter().map(|(id, registration)| (*id, registration))
     }
 
     /// The records that unregister [`Self::listed_controllers`]. Kafka's controllers must never find such a registration,
     /// because they would assign replicas to it.
+    #[doc(hidden)]
     pub fn unlist_controllers(&self) -> impl Iterator<Item = UnregisterBrokerRecord> {
         self.listed_controllers.keys().map(|id| UnregisterBrokerRecord {
             broker_id: *id,
@@ -110,11 +115,13 @@ impl ClusterImage {
     }
 
     /// One controller.
+    #[doc(hidden)]
     pub fn controller(&self, id: NodeId) -> Option<&Arc<ControllerRegistration>> {
         self.controllers.get(&id)
     }
 
     /// All controllers, by id.
+    #[doc(hidden)]
     pub fn controllers(&self) -> impl Iterator<Item = (NodeId, &Arc<ControllerRegistration>)> {
         self.controllers.iter().map(|(id, registration)| (*id, registration))
     }
@@ -222,8 +229,26 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
 }
 
 impl BrokerRegistration {
+    /// A fenced broker in KRaft mode, without listeners, features, a rack or directories.
+    #[doc(hidden)]
+    pub fn new(epoch: BrokerEpoch, incarnation_id: IncarnationId) -> Self {
+        Self {
+            epoch,
+            incarnation_id,
+            endpoints: BTreeMap::new(),
+            features: BTreeMap::new(),
+            rack: None,
+            fenced: true,
+            in_controlled_shutdown: false,
+            is_migrating_zk_broker: false,
+            directories: Vec::new(),
+            cordoned_directories: None,
+        }
+    }
+
     /// The record that recreates this registration. Fields that `version` lacks are left out: controlled shutdown below
     /// 1, the migrating mark below 2, directories below 3, cordoned directories below 4.
+    #[doc(hidden)]
     pub fn to_record(&self, id: NodeId, version: i16) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
             unknown_tags: Default::default(),

@@ -5,6 +5,7 @@ use crate::id::{AclId, BrokerEpoch, NodeId, PartitionId, TopicId};
 /// Why a record can't be applied to an image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum RecordConflict {
     /// A field has a code that this version does not know: the field's name, and the code.
     #[error("{0} {1} is unknown")]

@@ -18,10 +18,12 @@ use crate::record::{
 /// A record that can't be applied to the image it was meant for.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{record} can't be replayed: {reason}")]
+#[non_exhaustive]
 pub struct ReplayError {
     /// Kafka's name of the record.
     pub record: &'static str,
     /// How it contradicts the image.
+    #[doc(hidden)]
     pub reason: RecordConflict,
 }
 
@@ -107,7 +109,7 @@ impl MetadataDelta {
             MetadataRecord::RemoveTopic(record) => {
                 let name =
                     image.topics.remove(record.topic_id).ok_or(RecordConflict::UnknownTopicId(record.topic_id))?;
-                image.configs.remove(&ConfigResource::topic(name));
+                image.configs.0.remove(&ConfigResource::topic(name));
             }
             MetadataRecord::Config(record) => self.replay_config(record),
             MetadataRecord::ClientQuota(record) => self.replay_quota(record),
@@ -195,7 +197,7 @@ impl MetadataDelta {
     }
 
     fn replay_config(&mut self, record: &ConfigRecord) {
-        let configs = &mut self.image.configs;
+        let configs = &mut self.image.configs.0;
         let resource = ConfigResource {
             resource_type: ConfigResourceType::from_code(record.resource_type),
             name: record.resource_name.as_str().into(),

@@ -91,6 +91,7 @@ impl fmt::Debug for ConfigEntries {
 /// Ordered by user, so that all quotas of a user are adjacent
 /// ([`MetadataImage::quotas_of_user`](super::MetadataImage::quotas_of_user)).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[doc(hidden)]
 pub struct QuotaEntity(pub BTreeMap<Arc<str>, Option<Arc<str>>>);
 
 impl Ord for QuotaEntity {
@@ -125,6 +126,7 @@ impl From<&ClientQuotaRecord> for QuotaEntity {
 
 /// The value of a quota. Two values are equal when their bits are, so that a NaN equals itself.
 #[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
 pub struct QuotaValue(pub f64);
 
 impl PartialEq for QuotaValue {
@@ -136,10 +138,12 @@ impl PartialEq for QuotaValue {
 impl Eq for QuotaValue {}
 
 /// The quotas of one entity, by key.
+#[doc(hidden)]
 pub type QuotaEntries = BTreeMap<Arc<str>, QuotaValue>;
 
 /// A user's credential of one mechanism.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub struct ScramKey {
     /// The user.
     pub user: Arc<str>,
@@ -149,6 +153,7 @@ pub struct ScramKey {
 
 /// The derived keys of a SCRAM credential. They don't contain the password, but are secrets all the same.
 #[derive(Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ScramCredential {
     /// Salt.
     pub salt: Vec<u8>,
@@ -243,6 +248,7 @@ impl From<&AccessControlEntryRecord> for AccessControlEntry {
 
 impl AccessControlEntry {
     /// The record that recreates this entry.
+    #[doc(hidden)]
     pub fn to_record(&self, id: AclId) -> AccessControlEntryRecord {
         AccessControlEntryRecord {
             unknown_tags: Default::default(),
@@ -279,11 +285,13 @@ impl AclsImage {
     }
 
     /// Whether any entry applies to one host only. It takes constant time.
+    #[doc(hidden)]
     pub fn has_host_specific_entry(&self) -> bool {
         !self.host_entry_counts.is_empty()
     }
 
     /// Whether any entry of exactly this principal, such as `User:alice` or `User:*`, applies to one host only.
+    #[doc(hidden)]
     pub fn has_host_specific_entry_for(&self, principal: &str) -> bool {
         self.host_entry_counts.contains_key(principal)
     }
@@ -299,11 +307,13 @@ impl AclsImage {
     }
 
     /// The patterns that have entries, in order.
+    #[doc(hidden)]
     pub fn patterns(&self) -> impl Iterator<Item = &ResourcePattern> {
         self.by_pattern.keys()
     }
 
     /// The entries for one pattern, in the order of their ids.
+    #[doc(hidden)]
     pub fn entries_for_pattern(
         &self,
         pattern: &ResourcePattern,
@@ -321,6 +331,7 @@ impl AclsImage {
     /// The time must stay linear in the length of `name`, because a client chooses it before it is authorized. So each
     /// step looks at the preceding pattern in the map. If that is not a prefix of `name`, the search skips to the
     /// prefix that the two share (as in Kafka's `StandardAuthorizerData.checkSection`).
+    #[doc(hidden)]
     pub fn find_prefix_patterns(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
         // The key that sorts after all patterns with this name.
         let last_key_named = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
@@ -343,11 +354,13 @@ impl AclsImage {
 
     /// The pattern map, for a cheap difference between two images, because they share what is equal. (Ids are
     /// permanent, so a pattern whose ids are equal has equal entries.)
+    #[doc(hidden)]
     pub fn pattern_map(&self) -> &OrdMap<ResourcePattern, OrdSet<AclId>> {
         &self.by_pattern
     }
 
     /// The entry map, for a cheap difference between two images.
+    #[doc(hidden)]
     pub fn entry_map(&self) -> &OrdMap<AclId, Arc<AccessControlEntry>> {
         &self.entries
     }
@@ -384,6 +397,7 @@ impl AclsImage {
 
 /// A delegation token (KIP-48). Its HMAC is stored nowhere: servers derive it from the id and their secret key.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct DelegationToken {
     /// The owner, for example `User:alice`.
     pub owner: Arc<str>,
@@ -441,6 +455,7 @@ impl FeaturesImage {
     }
 
     /// Finalized features by name, without the metadata version.
+    #[doc(hidden)]
     pub fn finalized(&self) -> &OrdMap<Arc<str>, i16> {
         &self.finalized
     }

@@ -10,6 +10,7 @@ macro_rules! families {
     ($($(#[$doc:meta])+ $name:ident,)+) => {
         /// Metadata of one kind.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[doc(hidden)]
         pub enum MetadataFamily {
             $($(#[$doc])+ $name),+
         }
@@ -77,6 +78,7 @@ impl MetadataFamily {
 
 impl MetadataImage {
     /// Whether the image has something of this family.
+    #[doc(hidden)]
     pub fn has(&self, family: MetadataFamily) -> bool {
         // All fields by name, so that a new one can't be forgotten here.
         let Self {
@@ -107,6 +109,7 @@ impl MetadataImage {
 
     /// Whether nothing was copied into the log yet. Registrations and feature levels don't count, because they exist
     /// before the copy.
+    #[doc(hidden)]
     pub fn is_free_of_cluster_metadata(&self) -> bool {
         let exists_before_copy = |family| matches!(family, MetadataFamily::Features | MetadataFamily::Registrations);
         MetadataFamily::ALL.iter().all(|family| exists_before_copy(*family) || !self.has(*family))

@@ -5,6 +5,7 @@
 //! records on an image and gives the next one; [`ImageLoader`] does it for whole batches, including transactions.
 
 mod cluster;
+mod configs;
 mod conflict;
 mod delta;
 mod entity;
@@ -23,6 +24,7 @@ use imbl::OrdMap;
 pub use cluster::{
     BrokerRegistration, ClusterImage, ControllerRegistration, FeatureRange, LISTED_CONTROLLER_EPOCH, ListenerEndpoint,
 };
+pub use configs::{ConfigsImage, ConfigsIter};
 pub use conflict::RecordConflict;
 pub use delta::{MetadataDelta, ReplayError};
 pub use entity::{
@@ -48,7 +50,7 @@ pub struct MetadataImage {
     features: FeaturesImage,
     cluster: ClusterImage,
     topics: TopicsImage,
-    configs: OrdMap<ConfigResource, Arc<ConfigEntries>>,
+    configs: ConfigsImage,
     quotas: OrdMap<QuotaEntity, Arc<QuotaEntries>>,
     producer_id: Option<ProducerId>,
     acls: AclsImage,
@@ -74,6 +76,7 @@ impl MetadataImage {
 
     /// The same metadata at another position: for batches that change nothing, and for tests.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_position(&self, position: Position, timestamp: TimestampMs) -> Self {
         Self { position, timestamp, ..self.clone() }
     }
@@ -116,6 +119,7 @@ impl MetadataImage {
     }
 
     /// The metadata version or, if no record has set it, the lowest one, as Kafka reads such a log.
+    #[doc(hidden)]
     pub fn metadata_version_or_lowest(&self) -> MetadataVersion {
         self.features.metadata_version.unwrap_or(MetadataVersion::LOWEST)
     }
@@ -131,7 +135,7 @@ impl MetadataImage {
     }
 
     /// Configs by resource.
-    pub fn configs(&self) -> &OrdMap<ConfigResource, Arc<ConfigEntries>> {
+    pub fn configs(&self) -> &ConfigsImage {
         &self.configs
     }
 
@@ -141,12 +145,14 @@ impl MetadataImage {
     }
 
     /// Quotas by entity.
+    #[doc(hidden)]
     pub fn quotas(&self) -> &OrdMap<QuotaEntity, Arc<QuotaEntries>> {
         &self.quotas
     }
 
     /// The quotas of a user, including those for the user with a client id; `None` is the default user. The cost
     /// depends only on the size of the result.
+    #[doc(hidden)]
     pub fn quotas_of_user<'a>(
         &'a self,
         user: Option<&'a str>,
@@ -167,11 +173,13 @@ impl MetadataImage {
     }
 
     /// SCRAM credentials.
+    #[doc(hidden)]
     pub fn scram(&self) -> &OrdMap<ScramKey, Arc<ScramCredential>> {
         &self.scram
     }
 
     /// Delegation tokens by id.
+    #[doc(hidden)]
     pub fn tokens(&self) -> &OrdMap<Arc<str>, Arc<DelegationToken>> {
         &self.tokens
     }

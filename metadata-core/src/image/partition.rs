@@ -16,6 +16,7 @@ pub enum LeaderRecoveryState {
 
 impl LeaderRecoveryState {
     /// The byte in records and the number in the partition's znode.
+    #[doc(hidden)]
     pub fn code(self) -> i8 {
         match self {
             Self::Recovered => 0,
@@ -24,6 +25,7 @@ impl LeaderRecoveryState {
     }
 
     /// The state with this code, if there is one.
+    #[doc(hidden)]
     pub fn from_code(code: i8) -> Option<Self> {
         match code {
             0 => Some(Self::Recovered),
@@ -36,6 +38,7 @@ impl LeaderRecoveryState {
 /// Kafka's `PartitionRegistration`: replicas, leader and epochs. It takes 136 bytes on a 64-bit machine, plus an
 /// allocation for each list that is not empty, which determines the size of an image of a million partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PartitionRegistration {
     /// Replicas in preferred order: the first is the preferred leader.
     pub replicas: Box<[NodeId]>,
@@ -89,6 +92,7 @@ impl PartitionRegistration {
     }
 
     /// The brokers whose replica is in a log directory that has failed ([`DirectoryId::LOST`]).
+    #[doc(hidden)]
     pub fn lost_replicas(&self) -> impl Iterator<Item = NodeId> {
         let placed = self.replicas.iter().zip(&self.directories);
         placed.filter(|(_, directory)| **directory == DirectoryId::LOST).map(|(id, _)| *id)
@@ -116,6 +120,7 @@ impl PartitionRegistration {
 
     /// The record that recreates this partition. Fields that `version` lacks are left out: directories below 1, eligible
     /// leader replicas below 2.
+    #[doc(hidden)]
     pub fn to_record(&self, topic_id: TopicId, partition: crate::id::PartitionId, version: i16) -> PartitionRecord {
         let elr =
             |replicas: &[NodeId]| if version >= 2 && !replicas.is_empty() { Some(replicas.to_vec()) } else { None };
@@ -138,6 +143,7 @@ impl PartitionRegistration {
     }
 
     /// The directory of each replica, in their order.
+    #[doc(hidden)]
     pub fn directories_per_replica(&self) -> Vec<DirectoryId> {
         if self.directories.is_empty() {
             vec![DirectoryId::MIGRATING; self.replicas.len()]
@@ -152,6 +158,7 @@ impl PartitionRegistration {
     ///
     /// # Errors
     /// The record contradicts itself or the partition; the error says how.
+    #[doc(hidden)]
     pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Self, RecordConflict> {
         let changed_or = |changed: &Option<Vec<NodeId>>, present: &[NodeId]| -> Box<[NodeId]> {
             changed.as_deref().unwrap_or(present).into()

@@ -13,6 +13,7 @@ use crate::record::{
 /// Metadata in an image that can't be written at a metadata version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} can't be written at metadata.version {version}, only from {needed} on: raise it, or remove that first")]
+#[non_exhaustive]
 pub struct UnwritableMetadata {
     /// Its kind and name, never a secret. There may be more such metadata.
     pub what: String,
@@ -208,6 +209,7 @@ impl MetadataImage {
     /// Removing the topic should remove its configs too. But if a broker of Kafka 3.8 or later reads a config and the removal of its topic at
     /// once, as it does when it starts, it keeps the config, and applies it to the next topic of that name
     /// (`ConfigurationsDelta.replay`).
+    #[doc(hidden)]
     pub fn topic_removal(&self, topic_id: TopicId) -> Vec<MetadataRecord> {
         let mut records = vec![RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()];
         let Some(topic) = self.topics.name(topic_id) else { return records };
@@ -272,5 +274,24 @@ impl MetadataImage {
             }
             .into()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_names_the_thing_the_reason_and_the_way_out() {
+        let error = UnwritableMetadata {
+            what: "the delegation token \"t1\"".into(),
+            version: MetadataVersion::V3_6_IV1,
+            needed: MetadataVersion::V3_6_IV2,
+        };
+        assert_eq!(
+            error.to_string(),
+            "the delegation token \"t1\" can't be written at metadata.version 3.6-IV1, only from 3.6-IV2 on: raise it, or \
+             remove that first"
+        );
     }
 }

@@ -9,6 +9,7 @@ use crate::id::{NodeId, TopicId};
 
 /// A summary of all partitions of an image. It depends only on what they are, not on how they came to be.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[doc(hidden)]
 pub struct PartitionTally {
     /// How many replicas each broker has.
     replicas: KeyCounts<NodeId>,

@@ -22,6 +22,7 @@ pub struct TopicPartition {
 
 /// The longest name of a new topic, in characters, inclusive (`Topic.validate`), because a partition's number is appended to it
 /// for the name of a directory. An image may have longer names, which old brokers accepted.
+#[doc(hidden)]
 pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
 /// All topics, by id and by name. One flat map holds the partitions, so that changing one costs O(log n), and two
@@ -93,16 +94,19 @@ impl TopicsImage {
     }
 
     /// Statistics over all partitions. They are kept up to date, so reading them is cheap.
+    #[doc(hidden)]
     pub fn tally(&self) -> &PartitionTally {
         &self.tally
     }
 
     /// The name map, for a cheap difference between two images, because they share what is equal.
+    #[doc(hidden)]
     pub fn names(&self) -> &OrdMap<TopicId, Arc<str>> {
         &self.names
     }
 
     /// The partition map, for a cheap difference between two images, because they share what is equal.
+    #[doc(hidden)]
     pub fn partition_map(&self) -> &OrdMap<TopicPartition, Arc<PartitionRegistration>> {
         &self.partitions
     }

@@ -51,6 +51,7 @@ pub struct AppendRequest {
 }
 
 /// The name of the log's topic in Kafka; its only partition is 0.
+#[doc(hidden)]
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Kafka's limit for one append (`QuorumController.MAX_RECORDS_PER_BATCH`), inclusive.

@@ -114,6 +114,7 @@ impl SnapshotId {
     }
 
     /// The snapshot with Kafka's file name `<end offset, 20 digits>-<epoch, 10 digits>.checkpoint`.
+    #[doc(hidden)]
     pub fn from_file_name(name: &str) -> Option<Self> {
         let (end_offset, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
         let parse_number = |digits: &str, length| {
@@ -127,6 +128,7 @@ impl SnapshotId {
     }
 
     /// Kafka's file name of the snapshot.
+    #[doc(hidden)]
     pub fn file_name(self) -> String {
         format!("{self}.checkpoint")
     }

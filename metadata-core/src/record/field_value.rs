@@ -5,10 +5,12 @@ use std::fmt;
 use crate::uuid::Uuid;
 
 /// A struct's fields: Kafka's lower camel case name and the value, in the order of Kafka's schema.
+#[doc(hidden)]
 pub type NamedFields = Vec<(&'static str, FieldValue)>;
 
 /// The value of a field.
 #[derive(Clone, PartialEq)]
+#[doc(hidden)]
 pub enum FieldValue {
     /// True or false.
     Bool(bool),

@@ -11,6 +11,7 @@ const FRAME_VERSION: u32 = 1;
 
 /// The header in front of a record's body: enough to identify a record that this code does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub struct RecordKind {
     /// Kafka's number of the record's type.
     pub api_key: u32,
@@ -125,6 +126,7 @@ impl VersionedRecord {
     }
 
     /// The record's fields, as far as its version has them. See [`MetadataRecord::fields`].
+    #[doc(hidden)]
     pub fn fields(&self) -> NamedFields {
         self.record.fields(self.version)
     }

@@ -77,6 +77,7 @@ message_enum! {
 
 message_enum! {
     /// A control record: what Raft itself says in the log and in snapshots.
+    #[doc(hidden)]
     ControlRecord,
     /// Kafka's number of the record, as in its key.
     record_type: i16;
@@ -148,6 +149,7 @@ message!(RegisterBrokerRecord, 0..=4);
 
 impl RegisterBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "brokerId", &self.broker_id)
@@ -256,6 +258,7 @@ pub struct BrokerEndpoint {
 
 impl BrokerEndpoint {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
@@ -307,6 +310,7 @@ pub struct BrokerFeature {
 
 impl BrokerFeature {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
@@ -357,6 +361,7 @@ message!(UnregisterBrokerRecord, 0..=0);
 
 impl UnregisterBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "brokerId", &self.broker_id).add(0, "brokerEpoch", &self.broker_epoch).finish()
     }
@@ -399,6 +404,7 @@ message!(TopicRecord, 0..=0);
 
 impl TopicRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).add(0, "topicId", &self.topic_id).finish()
     }
@@ -486,6 +492,7 @@ message!(PartitionRecord, 0..=2);
 
 impl PartitionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "partitionId", &self.partition_id)
@@ -621,6 +628,7 @@ message!(ConfigRecord, 0..=0);
 
 impl ConfigRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "resourceType", &self.resource_type)
@@ -709,6 +717,7 @@ message!(PartitionChangeRecord, 0..=2);
 
 impl PartitionChangeRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "partitionId", &self.partition_id)
@@ -827,6 +836,7 @@ message!(FenceBrokerRecord, 0..=0);
 
 impl FenceBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "id", &self.id).add(0, "epoch", &self.epoch).finish()
     }
@@ -869,6 +879,7 @@ message!(UnfenceBrokerRecord, 0..=0);
 
 impl UnfenceBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "id", &self.id).add(0, "epoch", &self.epoch).finish()
     }
@@ -909,6 +920,7 @@ message!(RemoveTopicRecord, 0..=0);
 
 impl RemoveTopicRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "topicId", &self.topic_id).finish()
     }
@@ -956,6 +968,7 @@ message!(DelegationTokenRecord, 0..=0);
 
 impl DelegationTokenRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "owner", &self.owner)
@@ -1038,6 +1051,7 @@ message!(UserScramCredentialRecord, 0..=0);
 
 impl UserScramCredentialRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
@@ -1095,6 +1109,7 @@ message!(FeatureLevelRecord, 0..=0);
 
 impl FeatureLevelRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).add(0, "featureLevel", &self.feature_level).finish()
     }
@@ -1141,6 +1156,7 @@ message!(ClientQuotaRecord, 0..=0);
 
 impl ClientQuotaRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "entity", &self.entity)
@@ -1194,6 +1210,7 @@ impl Default for QuotaEntityData {
 
 impl QuotaEntityData {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "entityType", &self.entity_type)
@@ -1254,6 +1271,7 @@ message!(ProducerIdsRecord, 0..=0);
 
 impl ProducerIdsRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "brokerId", &self.broker_id)
@@ -1311,6 +1329,7 @@ message!(BrokerRegistrationChangeRecord, 0..=3);
 
 impl BrokerRegistrationChangeRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "brokerId", &self.broker_id)
@@ -1411,6 +1430,7 @@ message!(AccessControlEntryRecord, 0..=0);
 
 impl AccessControlEntryRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "id", &self.id)
@@ -1472,6 +1492,7 @@ message!(RemoveAccessControlEntryRecord, 0..=0);
 
 impl RemoveAccessControlEntryRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "id", &self.id).finish()
     }
@@ -1505,6 +1526,7 @@ message!(NoOpRecord, 0..=0);
 
 impl NoOpRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).finish()
     }
@@ -1539,6 +1561,7 @@ message!(ZkMigrationStateRecord, 0..=0);
 
 impl ZkMigrationStateRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "zkMigrationState", &self.zk_migration_state).finish()
     }
@@ -1579,6 +1602,7 @@ message!(RemoveUserScramCredentialRecord, 0..=0);
 
 impl RemoveUserScramCredentialRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).add(0, "mechanism", &self.mechanism).finish()
     }
@@ -1619,6 +1643,7 @@ message!(BeginTransactionRecord, 0..=0);
 
 impl BeginTransactionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).finish()
     }
@@ -1663,6 +1688,7 @@ message!(EndTransactionRecord, 0..=0);
 
 impl EndTransactionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).finish()
     }
@@ -1697,6 +1723,7 @@ message!(AbortTransactionRecord, 0..=0);
 
 impl AbortTransactionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "reason", &self.reason).finish()
     }
@@ -1743,6 +1770,7 @@ message!(RemoveDelegationTokenRecord, 0..=0);
 
 impl RemoveDelegationTokenRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "tokenId", &self.token_id).finish()
     }
@@ -1786,6 +1814,7 @@ message!(RegisterControllerRecord, 0..=0);
 
 impl RegisterControllerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "controllerId", &self.controller_id)
@@ -1840,6 +1869,7 @@ pub struct ControllerEndpoint {
 
 impl ControllerEndpoint {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
@@ -1891,6 +1921,7 @@ pub struct ControllerFeature {
 
 impl ControllerFeature {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
@@ -1939,6 +1970,7 @@ message!(ClearElrRecord, 0..=0);
 
 impl ClearElrRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "topicName", &self.topic_name).finish()
     }
@@ -1974,6 +2006,7 @@ message!(UnregisterControllerRecord, 0..=0);
 
 impl UnregisterControllerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "controllerId", &self.controller_id).finish()
     }
@@ -2000,6 +2033,7 @@ impl WireField for UnregisterControllerRecord {
 /// A leader was elected: the first record of its epoch. Kafka 3.9 reads and writes version 0 only.
 ///
 /// Type 2, versions 0 to 1.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct LeaderChangeMessage {
     /// The version that the writer meant; 0.
@@ -2018,6 +2052,7 @@ message!(LeaderChangeMessage, 0..=1);
 
 impl LeaderChangeMessage {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "version", &self.version)
@@ -2053,6 +2088,7 @@ impl WireField for LeaderChangeMessage {
 }
 
 /// A voter, as a leader names it at its election.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct LeaderChangeVoter {
     /// The voter.
@@ -2065,6 +2101,7 @@ pub struct LeaderChangeVoter {
 
 impl LeaderChangeVoter {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "voterId", &self.voter_id)
@@ -2106,6 +2143,7 @@ impl WireField for LeaderChangeVoter {
 /// The first record of a snapshot.
 ///
 /// Type 3, version 0.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SnapshotHeaderRecord {
     /// The version that the writer meant; 0.
@@ -2120,6 +2158,7 @@ message!(SnapshotHeaderRecord, 0..=0);
 
 impl SnapshotHeaderRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "version", &self.version)
@@ -2151,6 +2190,7 @@ impl WireField for SnapshotHeaderRecord {
 /// The last record of a snapshot: without it the snapshot is cut off.
 ///
 /// Type 4, version 0.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SnapshotFooterRecord {
     /// The version that the writer meant; 0.
@@ -2163,6 +2203,7 @@ message!(SnapshotFooterRecord, 0..=0);
 
 impl SnapshotFooterRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "version", &self.version).finish()
     }
@@ -2186,6 +2227,7 @@ impl WireField for SnapshotFooterRecord {
 /// The level of the Raft protocol itself (KIP-853); not written at level 0.
 ///
 /// Type 5, version 0.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct KRaftVersionRecord {
     /// The version that the writer meant; 0.
@@ -2200,6 +2242,7 @@ message!(KRaftVersionRecord, 0..=0);
 
 impl KRaftVersionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "version", &self.version).add(0, "kRaftVersion", &self.kraft_version).finish()
     }
@@ -2228,6 +2271,7 @@ impl WireField for KRaftVersionRecord {
 /// The voters from here on (KIP-853); not written at kraft.version 0.
 ///
 /// Type 6, version 0.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct VotersRecord {
     /// The version that the writer meant; 0.
@@ -2242,6 +2286,7 @@ message!(VotersRecord, 0..=0);
 
 impl VotersRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "version", &self.version).add(0, "voters", &self.voters).finish()
     }
@@ -2268,6 +2313,7 @@ impl WireField for VotersRecord {
 }
 
 /// A voter of the quorum and how to reach it.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct QuorumVoter {
     /// The voter.
@@ -2284,6 +2330,7 @@ pub struct QuorumVoter {
 
 impl QuorumVoter {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "voterId", &self.voter_id)
@@ -2321,6 +2368,7 @@ impl WireField for QuorumVoter {
 }
 
 /// A listener of a voter.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct QuorumVoterEndpoint {
     /// The listener's name.
@@ -2335,6 +2383,7 @@ pub struct QuorumVoterEndpoint {
 
 impl QuorumVoterEndpoint {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
@@ -2369,6 +2418,7 @@ impl WireField for QuorumVoterEndpoint {
 }
 
 /// The levels of kraft.version that a voter can run with.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct KRaftVersionRange {
     /// The lowest level, inclusive.
@@ -2381,6 +2431,7 @@ pub struct KRaftVersionRange {
 
 impl KRaftVersionRange {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+    #[doc(hidden)]
     pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "minSupportedVersion", &self.min_supported_version)

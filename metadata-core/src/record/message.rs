@@ -105,6 +105,7 @@ macro_rules! message_enum {
             }
 
             /// The lowest version that exists, inclusive.
+            #[doc(hidden)]
             pub fn lowest_version(&self) -> i16 {
                 match self {
                     $(Self::$variant(_) => *$record::VERSIONS.start(),)*
@@ -112,6 +113,7 @@ macro_rules! message_enum {
             }
 
             /// The highest version that exists, inclusive.
+            #[doc(hidden)]
             pub fn highest_version(&self) -> i16 {
                 match self {
                     $(Self::$variant(_) => *$record::VERSIONS.end(),)*
@@ -150,6 +152,7 @@ macro_rules! message_enum {
             }
 
             /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
+            #[doc(hidden)]
             pub fn fields(&self, version: i16) -> super::NamedFields {
                 match self {
                     $(Self::$variant(record) => record.fields(version),)*

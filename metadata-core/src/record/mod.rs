@@ -1,9 +1,9 @@
-//! Kafka's metadata records and the control records of its Raft log: all that Kafka 3.9 and 4.4 know.
+//! Kafka's metadata records: all that Kafka 3.9 and 4.4 know.
 //!
 //! The structs are generated from one table, `schema/metadata-records.txt`, by `cargo xtask codegen`, and keep Kafka's
-//! names. [`VersionedRecord`] reads and writes the value of a record in the log, [`ControlRecord`] the key and value of
-//! a control record. Each struct preserves the tagged fields that it does not know, so that data written by a newer
-//! Kafka survives being read and written here. Keys and passwords are hidden in Debug output.
+//! names. [`VersionedRecord`] reads and writes the value of a record in the log. Each struct preserves the tagged fields
+//! that it does not know, so that data written by a newer Kafka survives being read and written here. Keys and passwords
+//! are hidden in Debug output. Kafka adds fields, so build a record with `..Default::default()`.
 //!
 //! Two of Kafka's conventions remain visible in the fields: `leader` is [`NodeId::NONE`] for "no leader", and
 //! [`NO_LEADER_CHANGE`] in a [`PartitionChangeRecord`].

@@ -3,7 +3,7 @@
 use metadata_core::id::{
     AclId, BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, ProducerId, TimestampMs, TopicId,
 };
-use metadata_core::image::{MetadataDelta, MetadataImage, UnwritableMetadata};
+use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::*;
 use metadata_core::uuid::Uuid;
@@ -303,8 +303,10 @@ fn what_a_metadata_version_can_not_hold_is_named_and_nothing_is_lost() {
                         assert!(replayed(kept).same_metadata(image), "{what} at {at}");
                     }
                     Err(unwritable) => {
-                        let expected = UnwritableMetadata { what: what.to_owned(), version: at, needed };
-                        assert_eq!(unwritable, expected);
+                        assert_eq!(
+                            (unwritable.what.as_str(), unwritable.version, unwritable.needed),
+                            (what, at, needed)
+                        );
                         assert!(at < needed, "{what} at {at}");
                     }
                 }
@@ -312,18 +314,4 @@ fn what_a_metadata_version_can_not_hold_is_named_and_nothing_is_lost() {
         }
     }
     assert_eq!(rows, 11);
-}
-
-#[test]
-fn the_error_names_the_thing_the_reason_and_the_way_out() {
-    let error = UnwritableMetadata {
-        what: "the delegation token \"t1\"".into(),
-        version: MetadataVersion::V3_6_IV1,
-        needed: MetadataVersion::V3_6_IV2,
-    };
-    assert_eq!(
-        error.to_string(),
-        "the delegation token \"t1\" can't be written at metadata.version 3.6-IV1, only from 3.6-IV2 on: raise it, or \
-         remove that first"
-    );
 }

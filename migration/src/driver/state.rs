@@ -32,6 +32,7 @@ pub enum DriverState {
 
 impl DriverState {
     /// All states, in the order of a migration's life.
+    #[doc(hidden)]
     pub const ALL: [Self; 10] = [
         Self::Inactive,
         Self::WaitForControllerQuorum,

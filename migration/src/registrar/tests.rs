@@ -161,10 +161,8 @@ impl Cluster {
 
     fn comes(&self, id: i32, czxid: i64) {
         let listener = BrokerListener { host: Some("h".into()), port: 9092, security_protocol: "PLAINTEXT".into() };
-        let presence = BrokerPresence {
-            endpoints: [("PLAINTEXT".into(), listener)].into(),
-            ..BrokerPresence::in_zookeeper(czxid)
-        };
+        let mut presence = BrokerPresence::in_zookeeper(czxid);
+        presence.endpoints = [("PLAINTEXT".into(), listener)].into();
         self.watched.send_modify(|watched| {
             watched.get_or_insert_default().insert(NodeId(id), presence);
         });

@@ -68,6 +68,7 @@ pub struct MigrationHandle {
 }
 
 /// A paused dual-write: ZooKeeper holds exactly [`DualWritePause::image`] until this is dropped.
+#[doc(hidden)]
 pub struct DualWritePause {
     /// What ZooKeeper holds.
     pub image: MetadataImage,
@@ -83,6 +84,16 @@ fn stopped_error() -> Error {
     Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped")
 }
 
+impl std::fmt::Debug for MigrationHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let status = self.status.borrow();
+        f.debug_struct("MigrationHandle")
+            .field("state", &status.state)
+            .field("log_end", &status.log_end)
+            .finish_non_exhaustive()
+    }
+}
+
 impl MigrationHandle {
     /// The newest status, to read or to wait on.
     pub fn watch(&self) -> watch::Receiver<MigrationStatus> {
@@ -90,6 +101,7 @@ impl MigrationHandle {
     }
 
     /// The topics that brokers may still have after their deletion. A controller that creates topics or partitions must consult it.
+    #[doc(hidden)]
     pub fn deleted_topics(&self) -> &DeletedTopics {
         &self.deleted_topics
     }
@@ -99,6 +111,7 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile.
+    #[doc(hidden)]
     pub async fn hold(&self) -> Result<DualWritePause> {
         let not_writing = || match self.status.borrow().state {
             DriverState::DualWrite => {
@@ -138,6 +151,7 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: dual-write does not run, or has just ended.
+    #[doc(hidden)]
     pub async fn catch_up_with_brokers(&self) -> Result<()> {
         if self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
             return Ok(());
@@ -154,6 +168,7 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
+    #[doc(hidden)]
     pub async fn cancel_takeover(&self) -> Result<DriverState> {
         let (answer, state) = oneshot::channel();
         self.requests.send(RunnerRequest::CancelTakeover(answer)).await.map_err(|_| stopped_error())?;
@@ -167,6 +182,7 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
+    #[doc(hidden)]
     pub async fn take_over(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
         let order = TakeoverOrder { epoch, excluded_brokers: left_out };
         self.requests.send(RunnerRequest::TakeOver(order)).await.map_err(|_| stopped_error())
@@ -177,6 +193,7 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
+    #[doc(hidden)]
     pub async fn probe_again(&self) -> Result<()> {
         let (answer, done) = oneshot::channel();
         self.requests.send(RunnerRequest::ProbeAgain(answer)).await.map_err(|_| stopped_error())?;
@@ -189,6 +206,7 @@ impl MigrationHandle {
     /// # Errors
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile; in the latter case the next claim of this
     /// controller does the work.
+    #[doc(hidden)]
     pub async fn repair(&self) -> Result<()> {
         let mut status = self.watch();
         let mut repairs = self.full_sync_requested.subscribe();
@@ -262,6 +280,7 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// The rule that the request breaks; the refusal has Kafka's error code. The refusal is kept for the report.
+    #[doc(hidden)]
     pub fn register_broker(&self, request: RegistrationRequest) -> Result<(), RegistrationRefusal> {
         self.update_sessions(|sessions, context| sessions.register(request, context))
             .unwrap_or(Err(RegistrationRefusal::NotTheController))
@@ -269,6 +288,7 @@ impl MigrationHandle {
 
     /// Records that the embedding controller has refused `principal` (`User:name`) to fetch the log or to register as
     /// broker `id`. This only appears in the report, and affects no decision.
+    #[doc(hidden)]
     pub fn note_unauthorized(&self, id: NodeId, principal: String) {
         self.update_sessions(|sessions, context| sessions.note_unauthorized(id, principal, context));
     }
@@ -278,6 +298,7 @@ impl MigrationHandle {
     /// # Errors
     /// `STALE_BROKER_EPOCH`: the log has no registration with this epoch by the broker itself; it must register again.
     /// `NOT_CONTROLLER`: this controller does not lead, or has not noticed yet that it does; the broker retries.
+    #[doc(hidden)]
     pub fn handle_broker_heartbeat(
         &self,
         id: NodeId,
@@ -288,17 +309,20 @@ impl MigrationHandle {
     }
 
     /// Records that a broker has sent nothing for the length of a session, so that it gets fenced.
+    #[doc(hidden)]
     pub fn note_session_ended(&self, id: NodeId) {
         self.update_sessions(|sessions, _| sessions.expire(id));
     }
 
     /// Records that these log directories of a broker have failed, so that they are removed from its registration.
+    #[doc(hidden)]
     pub fn note_directories_failed(&self, id: NodeId, failed: &[DirectoryId]) {
         self.update_sessions(|sessions, _| sessions.handle_failed_directories(id, failed));
     }
 
     /// Forgets the session of a broker that is about to be unregistered, so that the session does not get it registered
     /// again.
+    #[doc(hidden)]
     pub fn note_broker_unregistered(&self, id: NodeId) {
         self.update_sessions(|sessions, _| sessions.forget(id));
     }
@@ -308,11 +332,13 @@ impl MigrationHandle {
     ///
     /// A new active controller waits up to a second for this call before it sends brokers the full metadata. Otherwise
     /// brokers would learn of the new leaders only after that large update.
+    #[doc(hidden)]
     pub fn note_leaders_elected(&self, epoch: KRaftLeaderEpoch) {
         self.elected.send_if_modified(|elected| elected.replace(epoch) != Some(epoch));
     }
 
     /// The brokers in `/brokers/ids`, to read or to wait on; `None` while they are unknown.
+    #[doc(hidden)]
     pub fn watch_live_brokers(&self) -> watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>> {
         self.registry.present()
     }
@@ -328,6 +354,7 @@ impl MigrationHandle {
     /// (`broker_registry::is_unheard`).
     ///
     /// `present` has the brokers in `/brokers/ids` if they were just read. Otherwise the watch there is believed, which may be behind.
+    #[doc(hidden)]
     pub fn unheard_brokers(
         &self,
         image: &MetadataImage,

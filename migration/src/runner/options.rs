@@ -10,6 +10,7 @@ use metadata_core::metadata_version::MetadataVersion;
 
 /// How long to wait between attempts. The pause doubles each time, from `first` to `longest`.
 #[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
 pub struct RetryPolicy {
     /// The pause before the second attempt.
     pub first: Duration,
@@ -46,6 +47,7 @@ const FINALIZE_AFTER: Duration = Duration::from_secs(60);
 pub struct MigrationOptions {
     /// This controller's own flag, `zookeeper.metadata.migration.enable`. The decision table defines its effect
     /// (`crate::driver::decide`): entering needs the flag on every controller, leaving needs it on none.
+    #[doc(hidden)]
     pub migration_enable: bool,
     /// The id of the cluster that the quorum was formatted for. Brokers of another cluster are kept out.
     pub cluster_id: String,
@@ -57,31 +59,40 @@ pub struct MigrationOptions {
     /// Whether brokers are registered and fenced in the log. Turn it off for a controller that only runs for a
     /// rollback: it elects no leaders, and if it registered the new process of a broker, no later controller could
     /// notice that restart.
+    #[doc(hidden)]
     pub registers_brokers: bool,
     /// The controllers' `inter.broker.listener.name`, in upper case, where brokers in ZooKeeper mode are reached;
     /// `None` if nothing is sent to them.
+    #[doc(hidden)]
     pub inter_broker_listener: Option<String>,
     /// Take over brokers that run without migration settings. They look for their controller among the brokers, and
     /// find this one at these addresses, by the name of the listener: the inter-broker listener, and those for clients.
     /// Nothing is taken over before [`MigrationHandle::take_over`](crate::MigrationHandle::take_over). Empty if brokers are taken
     /// over only in migration mode.
+    #[doc(hidden)]
     pub relay_endpoints: BTreeMap<String, ListenerEndpoint>,
     /// Facts about all brokers that only the operator can provide.
+    #[doc(hidden)]
     pub operator: OperatorsSettings,
     /// A digest of our ZooKeeper settings, which every other controller must have too; `None` if they can't be
     /// compared.
+    #[doc(hidden)]
     pub zookeeper_fingerprint: Option<ZooKeeperFingerprint>,
     /// Permission by the operator to leave ZK_GOVERNED: claim ZooKeeper although another controller was active since,
     /// and take over its leaders, ISRs and new topics. It lasts until that is done, but only for a leadership that begins
     /// within an hour of the start.
+    #[doc(hidden)]
     pub overrule_zk_governed: bool,
     /// How long a leader may be cut off from ZooKeeper before it resigns, if another voter reaches ZooKeeper: see
     /// `should_resign`.
+    #[doc(hidden)]
     pub resign_after: Duration,
     /// How long to wait, after no controller has the flag any more, before the migration is finalized. A request by
     /// [`MigrationHandle::finalize`](crate::MigrationHandle::finalize) does not wait.
+    #[doc(hidden)]
     pub finalize_after: Duration,
     /// How long to wait between attempts.
+    #[doc(hidden)]
     pub retry: RetryPolicy,
 }
 

@@ -20,12 +20,16 @@ fn znode() -> BrokerPresence {
 }
 
 fn of_another_cluster() -> BrokerPresence {
-    BrokerPresence { cluster_id: Some("another".into()), ..znode() }
+    let mut presence = znode();
+    presence.cluster_id = Some("another".into());
+    presence
 }
 
 fn of_another_version() -> BrokerPresence {
     let old = MetadataVersionRange::only(MetadataVersion::V3_6_IV1);
-    BrokerPresence { metadata_versions: Some(old), ..znode() }
+    let mut presence = znode();
+    presence.metadata_versions = Some(old);
+    presence
 }
 
 /// S41, S42, S10: regardless of the operator's setting for unserved brokers.

@@ -74,6 +74,7 @@ impl PeerTls {
     ///
     /// # Errors
     /// `Invalid`, with the file and the reason.
+    #[doc(hidden)]
     pub fn check(&self, host: &str) -> Result<()> {
         let TlsConfigs { verifier, chain, .. } = TlsConfigs::read(self)?;
         let Some((own, signers)) =

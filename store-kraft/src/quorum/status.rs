@@ -7,6 +7,7 @@ use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 
 /// The state of the quorum, as in Kafka's `DescribeQuorum`.
 #[derive(Debug, Clone, PartialEq)]
+#[doc(hidden)]
 pub struct QuorumStatus {
     /// This controller's id.
     pub own: NodeId,
@@ -47,6 +48,7 @@ impl QuorumStatus {
 
 /// A member of the quorum.
 #[derive(Debug, Clone, PartialEq)]
+#[doc(hidden)]
 pub struct QuorumMember {
     /// The member's node id.
     pub id: NodeId,

@@ -4,6 +4,7 @@
 #![expect(clippy::expect_used, reason = "a test fails by panicking, in its supporting functions too")]
 
 mod brokers;
+mod connection;
 mod contract;
 mod example;
 mod fake_ahead;

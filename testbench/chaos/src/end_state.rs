@@ -98,11 +98,9 @@ fn registered(image: &MetadataImage) -> Result<(BTreeMap<NodeId, BrokerRegistrat
         let unregistered =
             UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch, ..UnregisterBrokerRecord::default() };
         without.replay(&unregistered.into())?;
-        let broker = BrokerRegistration {
-            epoch: BrokerEpoch::default(),
-            incarnation_id: IncarnationId::default(),
-            ..BrokerRegistration::clone(broker)
-        };
+        let mut broker = BrokerRegistration::clone(broker);
+        broker.epoch = BrokerEpoch::default();
+        broker.incarnation_id = IncarnationId::default();
         brokers.insert(id, broker);
     }
     Ok((brokers, without.apply(image.position(), image.timestamp())))

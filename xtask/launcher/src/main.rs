@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// The verbs of package `xtask`.
-const XTASK_VERBS: [&str; 8] = ["ci", "codegen", "dist", "explore", "fix", "fuzz", "prove", "test"];
+const XTASK_VERBS: [&str; 9] = ["ci", "codegen", "dist", "explore", "fix", "fuzz", "interface", "prove", "test"];
 
 /// Builds `xtask` alone, but its dependencies with the features that they have in the tests, which would otherwise compile
 /// them again. Cargo counts the features of development dependencies only if a test is asked for.

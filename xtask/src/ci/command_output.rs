@@ -2,6 +2,7 @@
 
 use std::process::Stdio;
 
+use anyhow::{Context as _, ensure};
 use tokio::process::Command;
 
 use super::stage::StageResult;
@@ -12,12 +13,12 @@ const LINES_MAX: usize = 400;
 
 /// Runs a command. If it fails, the result contains its output, after a line with its name.
 pub(super) async fn run(command: std::process::Command, name: &str) -> StageResult {
-    evaluate(command, name, |output| output.success).await
+    evaluate(command, name, CapturedOutput::succeeded).await
 }
 
 /// Runs a compiler. Warnings count as a failure too.
 pub(super) async fn run_without_warnings(command: std::process::Command, name: &str) -> StageResult {
-    evaluate(command, name, |output| output.success && !output.stderr.contains("warning")).await
+    evaluate(command, name, |output| output.succeeded() && !output.stderr.contains("warning")).await
 }
 
 async fn evaluate(
@@ -27,33 +28,49 @@ async fn evaluate(
 ) -> StageResult {
     match capture_output(command).await {
         Ok(output) if passes(&output) => StageResult::Passed(String::new()),
-        Ok(output) => describe_failure(name, &output),
+        Ok(output) => StageResult::Failed(describe_failure(name, &output)),
         Err(error) => StageResult::Failed(vec![format!("{name} can't be run: {error}")]),
     }
 }
 
+/// Runs a command, and returns its standard output.
+///
+/// # Errors
+/// It can't be run, or fails. The error contains its output.
+pub(crate) async fn read_output(command: std::process::Command, name: &str) -> anyhow::Result<String> {
+    let output = capture_output(command).await.with_context(|| format!("{name} can't be run"))?;
+    ensure!(output.succeeded(), "{}", describe_failure(name, &output).join("\n"));
+    Ok(output.stdout)
+}
+
 /// What a command printed.
-pub(super) struct CapturedOutput {
-    /// Whether the command succeeded.
-    pub(super) success: bool,
+pub(crate) struct CapturedOutput {
+    /// The exit code, or `None` after a signal.
+    pub(crate) code: Option<i32>,
     /// Standard output.
-    pub(super) stdout: String,
+    pub(crate) stdout: String,
     /// Standard error.
     pub(super) stderr: String,
 }
 
+impl CapturedOutput {
+    pub(super) fn succeeded(&self) -> bool {
+        self.code == Some(0)
+    }
+}
+
 /// Runs a command and captures its output.
-pub(super) async fn capture_output(command: std::process::Command) -> std::io::Result<CapturedOutput> {
+pub(crate) async fn capture_output(command: std::process::Command) -> std::io::Result<CapturedOutput> {
     let output = Command::from(command).stdin(Stdio::null()).kill_on_drop(true).output().await?;
     Ok(CapturedOutput {
-        success: output.status.success(),
+        code: output.status.code(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
         stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
     })
 }
 
-/// The result of a stage if its command failed.
-fn describe_failure(name: &str, output: &CapturedOutput) -> StageResult {
+/// A line that says that the command has failed, and the end of its output.
+pub(crate) fn describe_failure(name: &str, output: &CapturedOutput) -> Vec<String> {
     let mut lines = vec![format!("{name} failed")];
     let printed: Vec<&str> = output.stdout.lines().chain(output.stderr.lines()).collect();
     let left_out = printed.len().saturating_sub(LINES_MAX);
@@ -62,7 +79,7 @@ fn describe_failure(name: &str, output: &CapturedOutput) -> StageResult {
     }
     let root = format!("{}/", repository_root().display());
     lines.extend(printed.into_iter().skip(left_out).map(|line| without_hosts(&line.replace(&root, ""))));
-    StageResult::Failed(lines)
+    lines
 }
 
 /// Replaces the host of every address in the line, because the sources from which a machine gets its crates must not be

@@ -5,7 +5,7 @@
 //! - [`command_output`]: commands with output that is shown only if they fail, without the hosts of registries.
 
 mod arrows;
-mod command_output;
+pub(crate) mod command_output;
 mod stage;
 
 use std::time::Instant;

@@ -11,7 +11,7 @@ use crate::cargo::{built_program, cargo, command, metadata};
 use crate::git::read_tree_state;
 use crate::outcome::note;
 use crate::suite::{SuiteOptions, SuiteReport, SuiteScope, TestSuite};
-use crate::{codegen, repository_root};
+use crate::{codegen, interface, repository_root};
 
 /// The result of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +58,8 @@ pub(crate) enum CiStage {
     Features,
     /// rustdoc has no complaints
     Docs,
+    /// The stable crates show only stable types, and every break since the last release is announced
+    Interface,
     /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
     Rollout,
     /// The source tree is unchanged
@@ -73,7 +75,7 @@ impl CiStage {
     /// The lane in which it runs.
     pub(super) fn lane(self) -> StageLane {
         match self {
-            Self::Clippy | Self::Features | Self::Docs => StageLane::Compiler,
+            Self::Clippy | Self::Features | Self::Docs | Self::Interface => StageLane::Compiler,
             // The rollout needs the machine to itself, because the program's own time limits apply to it. Beside the
             // tests, Java starts so slowly that `check` takes a machine for overloaded, and refuses it.
             Self::Rollout | Self::Tree => StageLane::End,
@@ -162,6 +164,7 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
         CiStage::Clippy => run_clippy().await,
         CiStage::Features => check_features().await,
         CiStage::Docs => build_docs().await,
+        CiStage::Interface => check_interface().await,
         CiStage::Tests => start.test(TestSuite::run).await,
         CiStage::Rollout if !is_root_on_debian() => StageResult::NotRun(
             "it needs root on Debian; elsewhere try `cargo xtask interop rollout --quick`".to_owned(),
@@ -225,7 +228,7 @@ fn check_arrows() -> StageResult {
 
 async fn run_cargo_deny() -> StageResult {
     let version = command_output::capture_output(with_arguments(cargo(), &["deny", "--version"])).await;
-    if !version.is_ok_and(|output| output.success) {
+    if !version.is_ok_and(|output| output.succeeded()) {
         return StageResult::Failed(vec![
             "cargo-deny is not installed: run `cargo install cargo-deny --locked`".to_owned(),
         ]);
@@ -246,7 +249,7 @@ async fn check_scripts() -> StageResult {
     ))
     .await
     {
-        Ok(listed) if listed.success => {
+        Ok(listed) if listed.succeeded() => {
             let scripts: Vec<&str> = listed.stdout.lines().collect();
             command_output::run(with_arguments(command("shellcheck"), &scripts), "shellcheck").await
         }
@@ -318,9 +321,23 @@ async fn build_docs() -> StageResult {
     command_output::run(docs, "cargo doc").await
 }
 
+async fn check_interface() -> StageResult {
+    let outcome = match interface::check(false).await {
+        Ok(outcome) => outcome,
+        Err(error) => return StageResult::Failed(format_chain(&error)),
+    };
+    for line in &outcome.lines {
+        note(line);
+    }
+    match outcome.failure {
+        Some(failure) => StageResult::Failed(vec![failure]),
+        None => StageResult::Passed(String::new()),
+    }
+}
+
 /// An error and its causes, one per line.
 fn format_chain(error: &anyhow::Error) -> Vec<String> {
-    error.chain().map(ToString::to_string).collect()
+    error.chain().flat_map(|cause| cause.to_string().lines().map(str::to_owned).collect::<Vec<_>>()).collect()
 }
 
 fn check_tree(before: &anyhow::Result<String>) -> StageResult {

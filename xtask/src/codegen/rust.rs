@@ -16,8 +16,13 @@ pub(super) fn write(table: &RecordTable, source: &str) -> String {
     );
     out += &render_record_enum(table, RecordEnum::Metadata);
     out += &render_record_enum(table, RecordEnum::Control);
+    // Only our own log needs control records. A struct follows the record that it is a part of.
+    let mut is_hidden = false;
     for entry in &table.entries {
-        out += &render_entry(entry);
+        if entry.kind != EntryKind::Struct {
+            is_hidden = matches!(entry.kind, EntryKind::Control { .. });
+        }
+        out += &render_entry(entry, is_hidden);
     }
     out
 }
@@ -59,7 +64,7 @@ fn render_record_enum(table: &RecordTable, which: RecordEnum) -> String {
         }
         RecordEnum::Control => {
             out += &render_doc(4, "A control record: what Raft itself says in the log and in snapshots.");
-            out += "    ControlRecord,\n";
+            out += "    #[doc(hidden)]\n    ControlRecord,\n";
             out += &render_doc(4, "Kafka's number of the record, as in its key.");
             out += "    record_type: i16;\n\n";
         }
@@ -82,8 +87,8 @@ fn render_record_enum(table: &RecordTable, which: RecordEnum) -> String {
     out + "}\n\n"
 }
 
-fn render_entry(entry: &TableEntry) -> String {
-    let mut out = render_declaration(entry);
+fn render_entry(entry: &TableEntry, is_hidden: bool) -> String {
+    let mut out = render_declaration(entry, is_hidden);
     out += &render_default_impl(entry);
     out += &render_debug_impl(entry);
     if let EntryKind::Record { lowest, highest, .. } | EntryKind::Control { lowest, highest, .. } = entry.kind {
@@ -100,7 +105,7 @@ fn render_entry(entry: &TableEntry) -> String {
     out
 }
 
-fn render_declaration(entry: &TableEntry) -> String {
+fn render_declaration(entry: &TableEntry, is_hidden: bool) -> String {
     let mut out = render_doc(0, &entry.doc);
     let mut derives = vec!["Clone", "PartialEq"];
     if !has_secret(entry) {
@@ -119,6 +124,9 @@ fn render_declaration(entry: &TableEntry) -> String {
         EntryKind::Struct => {}
     }
 
+    if is_hidden {
+        out += "#[doc(hidden)]\n";
+    }
     out += &format!("#[derive({})]\npub struct {} {{\n", derives.join(", "), entry.name);
     for field in &entry.fields {
         out += &render_doc(4, &field_doc(field));
@@ -192,7 +200,7 @@ fn render_fields_method(entry: &TableEntry) -> String {
         4,
         "The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.",
     );
-    out += "pub fn fields(&self, version: i16) -> NamedFields {\nFieldLister::new(version)\n";
+    out += "#[doc(hidden)]\npub fn fields(&self, version: i16) -> NamedFields {\nFieldLister::new(version)\n";
     for field in &entry.fields {
         let add = if field.secret { "add_secret" } else { "add" };
         out += &format!(".{add}({}, {:?}, &self.{})\n", field.since, kafka_name(field), rust_name(field));

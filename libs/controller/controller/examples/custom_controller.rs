@@ -20,18 +20,15 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-use migration::fencing::{FixedQuorum, QuorumIdentity};
+use migration::fencing::QuorumIdentity;
 use migration::log::*;
 use migration::metadata_core::id::{LeaderEpoch, PartitionEpoch, PartitionId, TopicId};
 use migration::metadata_core::record::{PartitionRecord, TopicRecord};
 use migration::metadata_core::uuid::Uuid;
 use migration::{BrokerServiceKind, DriverState, Migration, MigrationHandle, MigrationOptions};
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::{ZkStore, ZkStoreOptions};
+use store_zk::{ZkConnection, ZkStore, ZkStoreOptions};
 use tokio::sync::watch;
-use zk_session::ZkConnector;
-use zk_session::config::{ZkClientConfig, ZkSettings};
-use znodes::znode::cluster::decode_cluster_id;
 
 /// Our node id. No broker, past or present, may have the same one.
 const CONTROLLER: NodeId = NodeId(3000);
@@ -241,29 +238,6 @@ async fn wait_until_in_step(handle: &MigrationHandle, end: Position) -> std::res
     }
 }
 
-/// The connection to ZooKeeper, and the settings that the store needs to read and write there as the brokers do.
-struct ZooKeeperSetup {
-    connector: Arc<dyn ZkConnector>,
-    options: ZkStoreOptions,
-}
-
-impl ZooKeeperSetup {
-    /// `place` is an address or a Kafka configuration file.
-    fn at(place: &str) -> std::result::Result<Self, Box<dyn StdError>> {
-        let unknown = QuorumIdentity { cluster_id: String::new(), log_id: String::new() };
-        let mut options = ZkStoreOptions::new(unknown, [CONTROLLER].into());
-        let client = if Path::new(place).is_file() {
-            let settings = ZkSettings::load(Path::new(place))?;
-            options.secret = settings.password_encoder.map(|encoder| encoder.password_secret());
-            options.secure = settings.secure_acls;
-            settings.client
-        } else {
-            ZkClientConfig::from_connect_string(place)?
-        };
-        Ok(Self { connector: client.connector()?, options })
-    }
-}
-
 /// Runs the whole example on the ZooKeeper at `place`, an address or a configuration file. `service` tells what serves
 /// brokers in ZooKeeper mode. Output goes to `out`.
 ///
@@ -275,21 +249,23 @@ pub(crate) async fn run(
     service: BrokerServiceKind,
     out: &mut (dyn Write + Send),
 ) -> std::result::Result<(), Box<dyn StdError>> {
-    // 1. Connect to ZooKeeper.
-    let ZooKeeperSetup { connector, mut options } = ZooKeeperSetup::at(place)?;
+    // 1. Say where ZooKeeper is.
+    let connection = if Path::new(place).is_file() {
+        ZkConnection::from_file(place)?
+    } else {
+        ZkConnection::from_connect_string(place)?
+    };
 
     // 2. Find out which cluster it is.
-    let session = connector.connect().await?;
-    let cluster_id = decode_cluster_id(&session.get_data("/cluster/id").await?.data)?;
-    session.close().await?;
+    let cluster_id = connection.read_cluster_id().await?;
 
     // The marker in ZooKeeper will name our log and the cluster. A quorum whose voters can change reports them itself.
     let quorum = QuorumIdentity { cluster_id: cluster_id.clone(), log_id: "log-of-the-example".to_owned() };
-    options.quorum = Arc::new(FixedQuorum::new(quorum, [CONTROLLER].into()));
+    let options = ZkStoreOptions::new(quorum, [CONTROLLER].into());
 
     // 3. Create the two sides.
     let log = Arc::new(ApplicationLog::new());
-    let store = Arc::new(ZkStore::new(connector, options));
+    let store = Arc::new(ZkStore::connect(&connection, options).await?);
 
     // 4. Run the migration as a task. With `BrokerServiceKind::None`, live brokers block it, because this program can't serve
     //    them.

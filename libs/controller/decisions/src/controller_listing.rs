@@ -26,8 +26,11 @@ pub fn list_controller(
 ) -> Vec<MetadataRecord> {
     let mut wanted = None;
     if !relays.is_empty() && has_brokers_of_both_kinds(image) {
-        let unfenced = BrokerRegistration { fenced: false, ..(&RegisterBrokerRecord::default()).into() };
-        wanted = Some(BrokerRegistration { epoch: LISTED_CONTROLLER_EPOCH, endpoints: relays.clone(), ..unfenced });
+        let mut listing = BrokerRegistration::from(&RegisterBrokerRecord::default());
+        listing.epoch = LISTED_CONTROLLER_EPOCH;
+        listing.endpoints.clone_from(relays);
+        listing.fenced = false;
+        wanted = Some(listing);
     }
 
     let stale = image.cluster().unlist_controllers().filter(|record| record.broker_id != active || wanted.is_none());

@@ -209,11 +209,9 @@ fn configure_peers(quorum: &QuorumConfig, address: &str) -> Result<PeerOptions, 
     let security = match quorum.peer_protocol.clone() {
         PeerProtocol::Unset | PeerProtocol::Plaintext => Ok(PeerSecurity::Plaintext),
         #[cfg(feature = "tls")]
-        PeerProtocol::Tls { keystore, truststore } => Ok(PeerSecurity::Tls(store_kraft::PeerTls {
-            authorities: truststore,
-            certificate: keystore.clone(),
-            key: keystore,
-        })),
+        PeerProtocol::Tls { keystore, truststore } => {
+            Ok(PeerSecurity::Tls(store_kraft::PeerTls::new(truststore, &keystore, &keystore)))
+        }
         #[cfg(not(feature = "tls"))]
         PeerProtocol::Tls { .. } => Err("this program was built without the feature \"tls\""),
     };

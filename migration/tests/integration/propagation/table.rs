@@ -279,7 +279,8 @@ fn a_broker_that_reports_a_failed_log_directory_is_asked_about_all_its_replicas_
         ("a second disk", 5, 2, true),
         ("as many in its next run", 6, 2, true),
     ] {
-        let broker = BrokerPresence { log_dir_failures, ..BrokerPresence::in_zookeeper(czxid) };
+        let mut broker = BrokerPresence::in_zookeeper(czxid);
+        broker.log_dir_failures = log_dir_failures;
         propagator.follow_log_dir_failures(&[(NodeId(2), broker)].into());
         let told = lines(&plan(&mut propagator, &start()));
         assert_eq!(told.iter().any(|line| line.starts_with("2: lead FULL")), is_asked, "{what}: {told:?}");

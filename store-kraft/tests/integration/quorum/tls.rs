@@ -54,11 +54,7 @@ fn certificates() -> &'static Path {
 
 fn files(of: &str) -> PeerTls {
     let at = |name: String| -> PathBuf { certificates().join(name) };
-    PeerTls {
-        authorities: at(format!("{of}-ca.pem")),
-        certificate: at(format!("{of}.pem")),
-        key: at(format!("{of}.key")),
-    }
+    PeerTls::new(at(format!("{of}-ca.pem")), at(format!("{of}.pem")), at(format!("{of}.key")))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -98,7 +94,8 @@ async fn a_clients_certificate_from_the_same_authority_is_not_a_voters() {
     quorum.tune = |options| options.peers.as_mut().unwrap().security = PeerSecurity::Tls(files("ours"));
     let member = KraftLog::open(quorum.options(NodeId(3000))).await.unwrap();
     let mut options = quorum.options(NodeId(3002));
-    let alice = PeerTls { authorities: files("ours").authorities, ..files("alice") };
+    let mut alice = files("alice");
+    alice.authorities = files("ours").authorities;
     options.peers.as_mut().unwrap().security = PeerSecurity::Tls(alice);
     let intruder = KraftLog::open(options).await.unwrap();
 
@@ -142,12 +139,13 @@ async fn files_that_can_not_be_used_are_named() {
     let garbage = quorum.dir_of(NodeId(3000)).join("garbage.pem");
     std::fs::write(&garbage, "no certificate").unwrap();
     let missing = quorum.dir_of(NodeId(3000)).join("missing.pem");
+    let PeerTls { authorities, certificate, key, .. } = &files("ours");
     for (files, named) in [
-        (PeerTls { authorities: garbage.clone(), ..files("ours") }, &garbage),
-        (PeerTls { certificate: garbage.clone(), ..files("ours") }, &garbage),
-        (PeerTls { key: garbage.clone(), ..files("ours") }, &garbage),
-        (PeerTls { key: missing.clone(), ..files("ours") }, &missing),
-        (PeerTls { key: files("stranger").key, ..files("ours") }, &files("ours").certificate),
+        (PeerTls::new(&garbage, certificate, key), &garbage),
+        (PeerTls::new(authorities, &garbage, key), &garbage),
+        (PeerTls::new(authorities, certificate, &garbage), &garbage),
+        (PeerTls::new(authorities, certificate, &missing), &missing),
+        (PeerTls::new(authorities, certificate, files("stranger").key), certificate),
     ] {
         let mut options = quorum.options(NodeId(3000));
         options.peers.as_mut().unwrap().security = PeerSecurity::Tls(files);

@@ -90,7 +90,7 @@ mod with_rcgen {
         keystore: PathBuf,
         authorities: PathBuf,
     ) -> Result<(), CertificateError> {
-        let files = store_kraft::PeerTls { authorities, certificate: keystore.clone(), key: keystore };
+        let files = store_kraft::PeerTls::new(authorities, &keystore, &keystore);
         files.check(host).map_err(CertificateError::new)
     }
 
