@@ -137,6 +137,7 @@ fn a_format_that_ended_anywhere_is_done_again() {
     let layout = DirectoryLayout::new(dir.path());
     let made =
         format(&FileSystem::noted_in(journal.clone()), &layout, NODE, "cluster", MetadataVersion::V3_9_IV0).unwrap();
+    let made = crate::DirectoryIdentity::of(made);
     let mut platters = DiskModel::default();
     let mut begun = 0;
     for operation in journal.operations() {
