@@ -88,6 +88,7 @@ impl MemStore {
     }
 
     /// An empty store that breaks one promise.
+    #[doc(hidden)]
     pub fn broken(mutant: StoreMutant) -> Self {
         Self { mutant: Some(mutant), ..Self::default() }
     }
@@ -101,6 +102,7 @@ impl MemStore {
 
     /// Makes the store report this capability, without changing how it behaves.
     #[must_use]
+    #[doc(hidden)]
     pub fn declaring(self, capability: StoreCapability) -> Self {
         Self { declared: Some(capability), ..self }
     }
@@ -117,11 +119,13 @@ impl MemStore {
 
     /// Refuses the next `count` batches as if the server could not be reached. They do not happen, but the writer can't
     /// know that.
+    #[doc(hidden)]
     pub fn fail_batches(&self, count: usize) {
         self.state().batches_to_fail = count;
     }
 
     /// The next `count` batches happen, and the writer gets no answer.
+    #[doc(hidden)]
     pub fn lose_answers(&self, count: usize) {
         self.state().answers_to_lose = count;
     }
