@@ -98,10 +98,14 @@ const ARROWS: [(&str, &str); 37] = [
         "checks control-protocol controller-engine data-directory deployment diagnostics kafka-config kafka-log \
          metadata-core migration preflight restart-control rollout zk-session znodes",
     ),
-    ("controller", "broker-service controller-engine migration store-zk zk-session znodes"),
+    (
+        "controller",
+        "broker-service checks control-protocol controller-engine data-directory deployment diagnostics kafka-config \
+         metadata-core migration preflight rollout store-zk",
+    ),
     (
         "zk2kraft",
-        "broker-service checks control-protocol controller-engine data-directory deployment diagnostics kafka-config \
+        "checks control-protocol controller controller-engine data-directory deployment diagnostics kafka-config \
          kafka-log kafka-wire metadata-core migration offline planning preflight restart-control rollout rollout-sim \
          store-zk terminal zk-session znodes",
     ),
@@ -123,6 +127,9 @@ const NOT_BELOW_OUTSIDE_TESTS: [(&str, &[&str]); 1] = [("deployment", &["control
 
 /// The program, at the top of every chain of the product.
 const PROGRAM: &str = "zk2kraft";
+
+/// The crate that other programs depend on. With its feature `operator` it is above the operator's side too.
+const LIBRARY: &str = "controller";
 
 /// How many of our crates the longest chain may have, the program included. They compile one after the other.
 const CHAIN_CRATES_MAX: usize = 10;
@@ -278,7 +285,7 @@ impl DependencyGraph {
 
     fn find_uses_of_operator_side(&self) -> Vec<String> {
         let mut wrong = Vec::new();
-        for user in &self.ours {
+        for user in self.ours.iter().filter(|user| self.name(user) != LIBRARY) {
             let Some(folder) = FOLDERS_BELOW_OPERATOR.into_iter().find(|folder| self.is_in(user, folder)) else {
                 continue;
             };

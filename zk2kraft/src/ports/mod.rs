@@ -1,38 +1,27 @@
-//! The ports of [`rollout`] for the cluster of `zk2kraft.toml`, wired together.
+//! The library's migration for the cluster of `zk2kraft.toml`, with an operator at a terminal.
 
 mod console;
 
+use controller::command_line::FolderMigration;
 use deployment::change::OperatorTasks;
-use deployment::controller_client::ControllerClient;
-use deployment::ports::ServerPorts;
 use deployment::setup::MigrationSetup;
 use diagnostics::{ExitStatus, Failure};
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::message_code::MessageCode;
-use preflight::SetupInspector;
-use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
+use rollout::{Rollout, RolloutOptions};
 use terminal::{InterruptSignal, Shell};
 
 /// Servers on machines that a command such as `ssh` reaches, or in pods, and an operator at a terminal.
 pub(crate) struct MachinePorts<'a> {
     setup: &'a MigrationSetup,
-    servers: ServerPorts<'a>,
-    leader: ControllerClient,
-    inspector: SetupInspector<'a>,
+    migration: FolderMigration<'a>,
     interrupt: InterruptSignal,
     shell: &'a Shell,
 }
 
 impl<'a> MachinePorts<'a> {
     pub(crate) fn new(setup: &'a MigrationSetup, interrupt: InterruptSignal, shell: &'a Shell) -> Self {
-        Self {
-            servers: ServerPorts::of(setup),
-            leader: ControllerClient::new(&setup.file),
-            inspector: SetupInspector::new(setup),
-            setup,
-            interrupt,
-            shell,
-        }
+        Self { migration: FolderMigration::new(setup), setup, interrupt, shell }
     }
 
     /// Awaits a run that may change machines. If it ends because the operator has steps to do, prints those steps, and
@@ -57,7 +46,7 @@ impl<'a> MachinePorts<'a> {
             result => return result,
         };
 
-        let tasks = self.servers.tasks.hand_out(&self.setup.folder)?;
+        let tasks = self.migration.tasks().hand_out(&self.setup.folder)?;
         for task in &tasks {
             self.shell.print_line("");
             self.shell.print_line(format_args!("On {}, to {}:", task.host, task.purpose));
@@ -70,31 +59,7 @@ impl<'a> MachinePorts<'a> {
     }
 
     /// Begins a rollout, which accepts the findings that the setup accepts.
-    pub(crate) fn begin(&self, mut options: RolloutOptions) -> Rollout<'_> {
-        options.restarts.accepted.clone_from(&self.setup.file.accept);
-
-        let brokers = &self.setup.file.brokers;
-        let release = match &self.setup.file.statefulset {
-            Some(statefulset) => &statefulset.image,
-            None => &brokers.release,
-        };
-        let route = MigrationRoute {
-            cluster: self.setup.file.cluster.clone(),
-            release: release.rsplit('/').next().unwrap_or_default().to_owned(),
-            uses_migration_mode: brokers.migration_mode,
-            has_restarts_by_operator: self.setup.file.restarts_by_operator,
-            has_embedded_controllers: false,
-        };
-        Rollout::new(
-            route,
-            options,
-            RolloutPorts {
-                brokers: &*self.servers.brokers,
-                controllers: &*self.servers.controllers,
-                leader: &self.leader,
-                cluster: &self.inspector,
-                console: self,
-            },
-        )
+    pub(crate) fn begin(&self, options: RolloutOptions) -> Rollout<'_> {
+        self.migration.begin(options, self)
     }
 }

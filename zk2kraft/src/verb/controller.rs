@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use control_protocol::StatusReport;
-use controller_engine::{
-    Controller, ControllerConfig, ControllerEnd, PortInterceptor, RunOptions, RunningController, peak_resident_bytes,
-};
+use controller::command_line::{build_controller, has_relays, inspect};
+use controller::{ControllerConfig, RunOptions};
+use controller_engine::{ControllerEnd, PortInterceptor, RunningController, peak_resident_bytes};
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::Failure;
 use serde_json::Value;
@@ -31,8 +31,7 @@ const GO_ON: &str = "to continue, run the same command again";
 
 /// What to do after a rollback.
 fn advise_after_rollback(config: &ControllerConfig) -> String {
-    let next =
-        if config.quorum.relays.is_empty() { "set log.dirs to a new directory" } else { "run the same command again" };
+    let next = if has_relays(config) { "run the same command again" } else { "set log.dirs to a new directory" };
     format!("the brokers have their own controller again; to try again, {next}")
 }
 
@@ -80,17 +79,16 @@ pub(crate) async fn run(
     let interrupt = InterruptSignal::listen()?;
     raise_open_files_limit();
     loop {
-        let mut options = RunOptions::read(&args.file)?;
+        let config = ControllerConfig::read(&args.file).map_err(controller::Failure::into_diagnosis)?;
+        let mut options = build_controller(config.clone(), interceptor.clone());
         options.unserved_brokers = args.unserved_brokers;
         options.overrule_zk_governed = args.overrule_zk_governed;
         options.accepts_loss = args.despite_loss;
-        // `migrate` has checked the cluster and saved a backup, with acceptances that the controller's file lacks.
-        options.checks_automatic_takeover = false;
-        options.interceptor = interceptor.clone();
-        let config = options.config.clone();
-        let controller = Controller::run(attach_terminal(options, &interrupt, shell)).await?;
+        let started = attach_terminal(options, &interrupt, shell).start().await;
+        let handle = started.map_err(controller::Failure::into_diagnosis)?;
+        let controller = inspect(&handle);
 
-        let follow_end = run_until_stopped(&args, &config, &controller, &interrupt, shell).await;
+        let follow_end = run_until_stopped(&args, &config, controller, &interrupt, shell).await;
         let (last_status, stopped) = controller.stop_with_status().await;
         let follow_end = follow_end.map_err(|failure| with_status(failure, &last_status))?;
         stopped?;
@@ -105,9 +103,7 @@ pub(crate) async fn run(
 fn attach_terminal(options: RunOptions, interrupt: &InterruptSignal, shell: &Shell) -> RunOptions {
     let shell = shell.clone();
     let interrupt = interrupt.clone();
-    options
-        .with_notes(move |note| shell.note(note))
-        .with_shutdown(async move { interrupt.wait_until_requested().await })
+    options.with_notes(move |note| shell.note(note)).shutdown_on(async move { interrupt.wait_until_requested().await })
 }
 
 /// Follows the migration to the requested state, or until it is interrupted.
@@ -137,7 +133,7 @@ async fn run_until_stopped(
     }
     shell.print_line(format_args!(
         "dual-writing; `zk2kraft controller status --data-dir {}` shows the state, Ctrl-C stops it",
-        config.data_dir.display()
+        config.data_dir().display()
     ));
     follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await
 }
@@ -199,7 +195,7 @@ fn conclude_hand_over(config: &ControllerConfig, status: &StatusReport) -> VerbO
         .add_line("handed over: this controller is done")
         .add_line(format!(
             "start Kafka's controller in its place: kafka-server-start.sh {}",
-            config.data_dir.join(KAFKA_PROPERTIES).display()
+            config.data_dir().join(KAFKA_PROPERTIES).display()
         ))
         .field(HANDED_OVER, true);
     outcome.fields(list_status_fields(status))

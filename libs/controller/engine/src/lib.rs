@@ -77,7 +77,7 @@ pub use {metadata_core, migration};
 pub use self::cluster_check::{CheckedCluster, check_cluster};
 pub use self::compare::ComparisonDetail;
 pub use self::compare::{ComparisonTarget, compare};
-pub use self::configure::{describe_controller, describe_controllers, read_client_security};
+pub use self::configure::{describe_controller, describe_controllers, explain_unusable_file, read_client_security};
 #[doc(inline)]
 pub use self::control::ProgressReporter;
 pub use self::interceptor::PortInterceptor;
@@ -85,8 +85,8 @@ pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
-pub use self::process::ControllerCollector;
 pub use self::process::{Controller, ControllerEnd, RunOptions, RunningController};
+pub use self::process::{ControllerCollector, stopped_failure};
 pub use self::process::{StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk};
 pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};

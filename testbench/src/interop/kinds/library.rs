@@ -22,7 +22,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
 
     run.step("the program starts with the guide's file");
-    let settings = find_block("properties")?
+    let settings = find_block("properties", 0)?
         .replace("localhost:2181", &cluster.zookeeper.connect_string())
         .replace(":9093", &format!(":{}", reserve_port()?))
         .replace(":9192", &format!(":{}", reserve_port()?));
@@ -69,30 +69,37 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-/// Builds the crate with our versions of its dependencies, and returns its program. The dependencies are kept for the next run.
 fn build(run: &ScenarioRun) -> Result<PathBuf, Failure> {
+    let source = run.folder.join("my-controller/src");
+    fs::create_dir_all(&source).map_err(Failure::unwritten(&source))?;
+    write(&source.join("main.rs"), find_block("rust,no_run", 0)?)?;
+    let manifest = find_block("toml", 0)?.replace("../zk2kraft/", &format!("{}/", repository_root().display()));
+    build_crate(run, "my-controller", &manifest)
+}
+
+/// Builds the crate in this folder of the run with our versions of its dependencies, and returns its program. The dependencies are
+/// kept for the next run.
+pub(super) fn build_crate(run: &ScenarioRun, name: &str, manifest: &str) -> Result<PathBuf, Failure> {
     let root = repository_root();
-    let folder = run.folder.join("my-controller");
-    let manifest = find_block("toml")?.replace("../zk2kraft/", &format!("{}/", root.display()));
-    fs::create_dir_all(folder.join("src")).map_err(Failure::unwritten(&folder))?;
-    write(&folder.join("Cargo.toml"), &manifest)?;
-    write(&folder.join("src/main.rs"), find_block("rust,no_run")?)?;
+    let folder = run.folder.join(name);
+    write(&folder.join("Cargo.toml"), manifest)?;
     fs::copy(root.join("Cargo.lock"), folder.join("Cargo.lock")).map_err(Failure::unwritten(&folder))?;
     let target = root.join("target/library-guide");
     run.run_shell(&shell_command!(
-        "cd my-controller && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --offline --quiet --target-dir {}",
+        "cd {} && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --quiet --target-dir {}",
+        name,
         target
     ))?;
-    Ok(target.join("debug/my-controller"))
+    Ok(target.join("debug").join(name))
 }
 
-/// The guide's first block of code in this language.
-fn find_block(language: &str) -> Result<&'static str, Failure> {
-    let block = GUIDE.split_once(&format!("```{language}\n")).and_then(|(_, rest)| rest.split_once("```"));
-    block.map(|(code, _)| code).ok_or_else(|| Failure::failed(format!("the guide has no block of {language}")))
+/// A block of code in the guide, counted from 0 among those in its language.
+pub(super) fn find_block(language: &str, number: usize) -> Result<&'static str, Failure> {
+    let block = GUIDE.split(&format!("```{language}\n")).nth(number + 1).and_then(|rest| rest.split_once("```"));
+    block.map(|(code, _)| code).ok_or_else(|| Failure::failed(format!("the guide has no block {number} of {language}")))
 }
 
-fn write(file: &Path, text: &str) -> Result<(), Failure> {
+pub(super) fn write(file: &Path, text: &str) -> Result<(), Failure> {
     fs::write(file, text).map_err(Failure::unwritten(file))
 }
 
@@ -104,6 +111,18 @@ mod tests {
     fn the_guide_shows_the_example() {
         let example = include_str!("../../../../libs/controller/controller/examples/take_over.rs");
         let (_header, code) = example.split_once("\n\n").unwrap();
-        assert_eq!(find_block("rust,no_run").unwrap(), code);
+        assert_eq!(find_block("rust,no_run", 0).unwrap(), code);
+    }
+
+    #[test]
+    fn the_guide_and_readme_show_lines_of_the_audited_controller() {
+        let example = include_str!("../../../../libs/controller/controller/examples/audited/main.rs");
+        let readme = include_str!("../../../../README.md").split("```rust,ignore\n").nth(1).unwrap();
+        for block in [find_block("rust,ignore", 0).unwrap(), readme.split_once("```").unwrap().0] {
+            let mut lines = example.lines().map(str::trim);
+            for shown in block.lines().map(str::trim) {
+                assert!(lines.any(|line| line == shown), "{shown}");
+            }
+        }
     }
 }

@@ -4,6 +4,7 @@
 
 mod cluster_in_use;
 mod control_plane;
+mod custom_controller;
 mod library;
 mod old_release;
 mod plugins;
@@ -23,6 +24,8 @@ pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
         scenario!("own-builder", plugins::run, PluginClasses::OwnBuilder),
         scenario!("opa-authorizer", plugins::run, PluginClasses::OpaAndBuilder),
         scenario!("library", library::run),
+        scenario!("custom-controller", custom_controller::run),
+        scenario!("custom-controller-goes-back", custom_controller::go_back),
         scenario!("tutorial", tutorial::run),
     ],
     sample: &["own-authorizer"],

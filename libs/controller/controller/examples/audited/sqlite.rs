@@ -13,11 +13,11 @@ use tokio::sync::Mutex;
 const SCHEMA: &str = "CREATE TABLE IF NOT EXISTS metadata (key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 
 /// The table `metadata` in one file.
-pub struct Sqlite(Arc<Mutex<Connection>>);
+pub(crate) struct Sqlite(Arc<Mutex<Connection>>);
 
 impl Sqlite {
     /// Opens the file. A new one is private to its owner, because the rows contain credentials.
-    pub fn open(path: impl AsRef<Path>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+    pub(crate) fn open(path: impl AsRef<Path>) -> Result<Self, Box<dyn std::error::Error>> {
         // Closing an existing file here would release the locks that SQLite has on it in this process.
         if !path.as_ref().try_exists()? {
             OpenOptions::new().append(true).create(true).mode(0o600).open(&path)?;

@@ -75,7 +75,7 @@ impl MigrationTask {
 }
 
 /// The failure of a call to a controller that was stopped.
-pub(super) fn stopped_failure() -> Failure {
+pub fn stopped_failure() -> Failure {
     Failure::failed("the controller has stopped")
         .classify(FailureCode::ControllerStopped)
         .next("check its log, then start it again")

@@ -51,7 +51,7 @@ use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
 pub use self::collector::ControllerCollector;
-pub use self::end::ControllerEnd;
+pub use self::end::{ControllerEnd, stopped_failure};
 use self::end::{LifeStage, MigrationTask};
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
 pub use self::rollback::roll_back_on_disk;

@@ -136,7 +136,6 @@ impl RunOptions {
     }
 }
 
-
 impl Controller {
     /// Starts the controller that a [`ControllerConfig`] or [`RunOptions`] describe, on threads of its own. Must be called within a
     /// tokio runtime.

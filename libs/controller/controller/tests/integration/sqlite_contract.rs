@@ -2,10 +2,6 @@
 
 #![cfg(test)]
 
-#[path = "../examples/audited/sqlite.rs"]
-#[expect(unreachable_pub, reason = "a program may copy the file into a library")]
-mod sqlite;
-
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,7 +11,7 @@ use controller::migration::metadata_core::contract_tests;
 use controller::migration::rows::RowStore;
 use controller::migration::store::*;
 
-use self::sqlite::Sqlite;
+use crate::sqlite::Sqlite;
 
 struct SqliteHarness {
     folder: tempfile::TempDir,
