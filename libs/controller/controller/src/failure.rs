@@ -68,7 +68,7 @@ impl fmt::Display for Failure {
         self.0.fmt(f)?;
         let acceptances = self.acceptances();
         if f.alternate() && !acceptances.is_empty() {
-            write!(f, "; to accept it, add {} to zk2kraft.accept in the controllers' files", acceptances.join(","))?;
+            write!(f, "; this can be accepted as {}", acceptances.join(","))?;
         }
         Ok(())
     }

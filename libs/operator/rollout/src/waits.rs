@@ -42,7 +42,8 @@ impl WaitTracker {
     ) -> Result<Option<String>, Failure> {
         let waited = now - self.since;
         if waited >= within {
-            return Err(obstacle.while_doing(format!("gave up waiting after {}", format_duration(waited))));
+            let what = format!("gave up waiting after {}", format_duration(waited));
+            return Err(obstacle.while_doing(what).temporary());
         }
         if now < self.next_report {
             return Ok(None);

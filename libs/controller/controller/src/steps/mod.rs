@@ -1,4 +1,4 @@
-//! A migration that a program drives, step by step. Nothing is remembered between two steps but a confirmation: each begins with a
+//! A migration that a program drives, step by step. Nothing is remembered between two steps but the program's consent: each begins with a
 //! look at the cluster.
 
 mod ports;
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use self::run::StageRun;
 pub use self::step::{BrokerChange, Brokers, Confirmation, FileChange, Step};
-use crate::{Controller, ControllerEnd, Failure, RunOptions, Stage};
+use crate::{AcceptedFindings, Controller, ControllerEnd, Failure, RunOptions, Stage};
 
 /// The least time between two runs that end with a step, so that a loop which can't do its step does not keep the cluster busy.
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
@@ -32,6 +32,7 @@ pub(crate) struct StepDriver {
     brokers: Option<Arc<dyn Brokers>>,
     stays: bool,
     confirmed: Arc<Mutex<Option<Stage>>>,
+    accepted: Mutex<diagnostics::AcceptedFindings>,
     /// When the last step was returned. A run holds the lock, so that one which was cancelled ends before the next begins.
     last_step: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
@@ -89,7 +90,7 @@ impl Controller {
             if self.leads() {
                 let run = StageRun {
                     config: config.clone(),
-                    accepted: self.engine().accepted().clone(),
+                    accepted: self.list_accepted(),
                     status,
                     brokers: Arc::clone(brokers),
                     confirmed: Arc::clone(&driver.confirmed),
@@ -117,6 +118,16 @@ impl Controller {
     /// This controller does not lead, or the migration is finalized. If the quorum has not answered, it may have begun all the same.
     pub async fn turn_back(&self) -> Result<(), Failure> {
         self.complete(|engine| async move { engine.set_direction(RollDirection::Back).await }).await
+    }
+
+    /// Accepts these findings in the later steps of this process, beside those in the file's `zk2kraft.accept`. Use it for a person's
+    /// answer to a [`Step::Blocked`]. Another leader does not know of it, and asks again.
+    pub fn accept(&self, findings: &AcceptedFindings) {
+        self.0.driver.accepted.lock().extend(findings.0.iter().cloned());
+    }
+
+    fn list_accepted(&self) -> diagnostics::AcceptedFindings {
+        self.engine().add_accepted(&self.0.driver.accepted.lock())
     }
 
     fn leads(&self) -> bool {

@@ -36,7 +36,7 @@ impl Controller {
     }
 
     /// The acceptances that apply to a request with these.
-    pub(super) fn add_accepted(&self, requested: &AcceptedFindings) -> AcceptedFindings {
+    pub fn add_accepted(&self, requested: &AcceptedFindings) -> AcceptedFindings {
         add_standing(requested, self.accepted())
     }
 }

@@ -23,8 +23,10 @@ const EMBEDDING_PROGRAM: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 /// Rates cover at least the last half minute, and reach back to an earlier scrape.
 #[derive(Debug, Clone, Default)]
 pub struct ControllerCollector {
-    bound: Arc<Mutex<Option<(Weak<Controller>, Arc<MetricsReader>)>>>,
+    bound: Arc<Mutex<Option<BoundController>>>,
 }
+
+type BoundController = (Weak<Controller>, Arc<MetricsReader>);
 
 impl ControllerCollector {
     /// Makes all clones show this controller, instead of any earlier one. They don't keep it alive.

@@ -24,7 +24,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a controller has nothing left to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ControllerEnd {
     /// The migration was rolled back: on request, or because the brokers did not work with the controllers after the takeover.
     RolledBack,

@@ -134,7 +134,7 @@ async fn migrate(cluster: &TestCluster<'_>, tally: &CreationTally) -> Result<(),
 
     run.step("the gate before the finalization is closed, and then opened");
     let refusal = cluster.ask_about_finalization().await;
-    run.check("the socket can't pass the gate", refusal.was_refused_with(Code::GateClosed), &refusal);
+    run.check("the socket can't pass the gate", refusal.was_refused_with(Code::GateClosed.name()), &refusal);
     let hold = run.folder.join("hold-finalize");
     fs::remove_file(&hold).map_err(Failure::unwritten(&hold))?;
     wait_until("all programs have handed over", async || cluster.list_requested().len() == 3).await?;
