@@ -60,7 +60,7 @@ impl Controller {
     /// If you cancel it, a takeover, finalization, hand-over or rollback that has begun goes on, and the next call finds the result.
     ///
     /// # Errors
-    /// The controller has stopped or can't go on; or it was started without [`RunOptions::brokers`], or without relays. An obstacle in
+    /// The controller can't go on; or it was started without [`RunOptions::brokers`], or without relays. An obstacle in
     /// the cluster is not an error, but [`Step::Blocked`].
     pub async fn next_step(&self) -> Result<Step, Failure> {
         let driver = &self.0.driver;
@@ -75,12 +75,13 @@ impl Controller {
             if let Some(returned) = *last_step {
                 sleep_until(returned + RETRY_PAUSE).await;
             }
-            if let Some(end) = self.wait_for_end().now_or_never() {
-                return self.conclude(end?).await;
+            if self.is_ending() {
+                return self.conclude(self.wait_for_end().await?).await;
             }
 
             let status = self.engine().read_status().await;
-            if status.finalized && driver.stays {
+            let has_no_migration = !status.finalized && status.zookeeper.is_none();
+            if has_no_migration || (status.finalized && driver.stays) {
                 return Ok(Step::Stay);
             }
             if !status.finalized && config.quorum.relays.is_empty() {
@@ -100,9 +101,10 @@ impl Controller {
                     () = self.wait_until_deposed() => None,
                     step = run_on_thread(run, last_step) => step?,
                 };
-                // A run fails if the controller ends under it, and the end is what counts then.
+                // A run fails if the controller ends under it, which is not worth a step. But a takeover that has undone itself has a reason.
+                let is_undone = matches!(self.wait_for_end().now_or_never(), Some(Ok(ControllerEnd::RolledBack)));
                 if let Some(step) = step
-                    && self.wait_for_end().now_or_never().is_none()
+                    && (is_undone || !self.is_ending())
                 {
                     return Ok(step);
                 }
@@ -130,6 +132,10 @@ impl Controller {
         self.engine().add_accepted(&self.0.driver.accepted.lock())
     }
 
+    fn is_ending(&self) -> bool {
+        self.engine().check_running().is_err() || self.wait_for_end().now_or_never().is_some()
+    }
+
     fn leads(&self) -> bool {
         self.engine().health().leader == Some(self.0.config.node_id().0)
     }
@@ -145,7 +151,7 @@ impl Controller {
         match end {
             ControllerEnd::HandedOver => Ok(Step::StartKafka(self.0.config.data_dir().join(KAFKA_PROPERTIES))),
             ControllerEnd::RolledBack | ControllerEnd::TrialOver => Ok(Step::RolledBack),
-            ControllerEnd::Stopped => Err(Failure::of(controller_engine::stopped_failure())),
+            ControllerEnd::Stopped => Ok(Step::Stopped),
         }
     }
 }

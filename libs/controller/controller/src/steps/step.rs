@@ -48,12 +48,15 @@ pub enum Step {
     /// Nothing can be done now. The next call tries again after a few seconds.
     Blocked(Failure),
     /// This controller has handed over and stopped. Start Kafka's controller with this file at once, because the cluster has no
-    /// controller until a majority of them runs.
+    /// controller until a majority of them runs. If your program dies first, its next start fails with `DIRECTORY_HANDED_OVER`, and
+    /// this step is still due: the file is `kafka.properties` in the data directory.
     StartKafka(PathBuf),
-    /// The migration is finalized, and this controller [stays](crate::RunOptions::stay).
+    /// The migration is finalized, and this controller [stays](crate::RunOptions::stay); or the cluster never had a ZooKeeper.
     Stay,
     /// The brokers have their own controller again, and this one has stopped.
     RolledBack,
+    /// This controller was stopped. Its next start goes on with the migration.
+    Stopped,
 }
 
 /// The question before a stage.

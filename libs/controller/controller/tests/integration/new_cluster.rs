@@ -95,7 +95,48 @@ async fn steps_without_a_view_of_the_brokers_are_refused_for_good() {
     assert_eq!(failure.recovery(), Recovery::GiveUp);
 }
 
-/// This only has to compile.
+#[cfg(feature = "operator")]
+mod steps {
+    use std::io;
+    use std::path::{Path, PathBuf};
+
+    use controller::{Brokers, NodeId, Step};
+
+    use super::configure;
+
+    struct NoBrokers;
+
+    #[async_trait::async_trait]
+    impl Brokers for NoBrokers {
+        fn locate_config(&self, _: NodeId) -> PathBuf {
+            PathBuf::new()
+        }
+
+        async fn read_file(&self, _: NodeId, _: &Path) -> io::Result<Vec<u8>> {
+            Err(io::ErrorKind::HostUnreachable.into())
+        }
+
+        async fn list_folder(&self, _: NodeId, _: &Path) -> io::Result<Vec<String>> {
+            Err(io::ErrorKind::HostUnreachable.into())
+        }
+
+        async fn is_running(&self, _: NodeId) -> io::Result<bool> {
+            Err(io::ErrorKind::HostUnreachable.into())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_cluster_without_zookeeper_has_nothing_to_migrate_and_a_stop_is_a_step() {
+        let folder = tempfile::tempdir().unwrap();
+        let controller = configure(&folder).brokers(NoBrokers).start().await.unwrap();
+        let step = controller.next_step().await;
+        assert!(matches!(step, Ok(Step::Stay)), "{step:?}");
+        controller.stop().await.unwrap();
+        let step = controller.next_step().await;
+        assert!(matches!(step, Ok(Step::Stopped)), "{step:?}");
+    }
+}
+
 #[expect(dead_code, reason = "it is only compiled")]
 fn every_future_is_send(controller: &Controller, config: &ControllerConfig, accepted: &AcceptedFindings) -> impl Send {
     (
