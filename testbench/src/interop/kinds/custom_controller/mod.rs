@@ -130,7 +130,8 @@ async fn migrate(cluster: &TestCluster<'_>, tally: &CreationTally) -> Result<(),
     }
     let passed_veto = tally.passed_veto.take();
     run.check("no topic gets past the veto", passed_veto.is_empty(), format!("{passed_veto:?}"));
-    evidence::check_placement(cluster, &tally.created.borrow()).await?;
+    let created = tally.created.take();
+    evidence::check_placement(cluster, &created).await?;
 
     run.step("the gate before the finalization is closed, and then opened");
     let refusal = cluster.ask_about_finalization().await;
@@ -140,7 +141,7 @@ async fn migrate(cluster: &TestCluster<'_>, tally: &CreationTally) -> Result<(),
     wait_until("all programs have handed over", async || cluster.list_requested().len() == 3).await?;
 
     evidence::check_marks(cluster)?;
-    evidence::check_audit_logs(cluster, &tally.created.borrow())?;
+    evidence::check_audit_logs(cluster, &created)?;
     evidence::check_mirror(cluster).await
 }
 
