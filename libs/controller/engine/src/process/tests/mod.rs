@@ -98,6 +98,7 @@ impl Machine {
         let mut options = self.options("zookeeper.connect=in-memory.invalid\npassword.encoder.secret=encoders-secret");
         options.connector = Some(Arc::<CountedZooKeeper>::clone(zookeeper));
         options.unserved_brokers = true;
+        options.checks_automatic_takeover = false;
         options
     }
 
@@ -128,7 +129,10 @@ struct CountedZooKeeper {
 impl CountedZooKeeper {
     fn new(hanging_attempt: Option<usize>) -> Arc<Self> {
         let captured = include_str!("../../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
-        let server = FakeZooKeeper::holding(&ZkBackup::parse(captured).unwrap());
+        let mut backup = ZkBackup::parse(captured).unwrap();
+        // A controller would connect to the addresses of these brokers, which belong to no test.
+        backup.znodes.retain(|path, _| !path.starts_with("/brokers/ids/"));
+        let server = FakeZooKeeper::holding(&backup);
         Arc::new(Self { server, attempts: watch::Sender::new(0), hanging_attempt })
     }
 

@@ -54,6 +54,21 @@ async fn a_finalized_controller_goes_on_and_restarts_without_zookeeper() {
 }
 
 #[tokio::test]
+async fn a_controller_that_has_stayed_hands_over_and_a_drop_leaves_its_directory_to_kafka() {
+    let machine = Machine::new();
+    let zookeeper = CountedZooKeeper::new(None);
+    let running = machine.run_until_dual_write(&zookeeper).await;
+    running.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
+    drop(running);
+
+    let running = Controller::run(machine.serving("authorizer.class.name=")).await.unwrap();
+    running.hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await.unwrap();
+    assert_eq!(patiently(running.wait_for_end()).await, Ok(ControllerEnd::HandedOver));
+    drop(running);
+    assert_fails_with(Controller::run(machine.serving("")).await, FailureCode::DirectoryHandedOver);
+}
+
+#[tokio::test]
 async fn a_migration_does_not_go_on_without_zookeeper() {
     let machine = Machine::new();
     let zookeeper = CountedZooKeeper::new(None);
@@ -141,5 +156,7 @@ async fn three_controllers_begin_a_cluster_and_outlast_their_leader() {
         wait_until(|| all[0].image().configs() == leader.image().configs()).await;
         leader.stop().await.unwrap();
     }
+    wait_until(|| all[0].health().leader.is_none()).await;
+    assert_fails_with(all[0].change(&set_default("1")).await, FailureCode::NoQuorum);
     all[0].stop().await.unwrap();
 }
