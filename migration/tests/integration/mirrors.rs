@@ -209,6 +209,7 @@ async fn a_mirror_is_not_taken_for_another_logs_once_its_epoch_is_purged() {
     cluster.log.elect(CONTROLLER);
     cluster.change(2, 10).await;
     cluster.calls.begins_at.store(cluster.log.image().position().end_offset.0 - 1, Ordering::SeqCst);
+    cluster.calls.epochs_purged.store(1, Ordering::SeqCst);
     RunningMirror::start(&cluster, "log", rows.open()).check_equal().await;
 }
 

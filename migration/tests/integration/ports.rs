@@ -78,6 +78,8 @@ pub(crate) struct Calls {
     pub(crate) written_before_comparisons: AtomicUsize,
     /// Where the log begins; earlier records came in a snapshot.
     pub(crate) begins_at: AtomicI64,
+    /// How many of its first epochs the log no longer knows.
+    pub(crate) epochs_purged: AtomicUsize,
     /// How many reads of the log find that it has grown again.
     pub(crate) growing: AtomicUsize,
 }
@@ -123,6 +125,7 @@ impl Calls {
             differing: AtomicUsize::new(0),
             written_before_comparisons: AtomicUsize::new(0),
             begins_at: AtomicI64::new(0),
+            epochs_purged: AtomicUsize::new(0),
             growing: AtomicUsize::new(0),
         })
     }
@@ -219,8 +222,7 @@ impl MetadataLog for Log {
 
     fn extent(&self) -> LogExtent {
         let mut extent = self.0.extent();
-        let first = extent.epochs.iter().rposition(|(_, start)| *start <= self.begins_at()).unwrap_or(0);
-        extent.epochs.drain(..first);
+        extent.epochs.drain(..self.1.epochs_purged.load(Ordering::SeqCst));
         extent
     }
 

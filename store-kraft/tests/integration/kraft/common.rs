@@ -65,6 +65,8 @@ pub(crate) async fn read_all(log: &KraftLog) -> Vec<LogBatch> {
 /// Appends the records that recreate an image, as the log's own controller would.
 pub(crate) async fn fill_log(log: &dyn MetadataLog, metadata: &MetadataImage) {
     let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
-    let records = metadata.to_records_at(MetadataVersion::LATEST_PRODUCTION).unwrap().collect();
+    let version = MetadataVersion::LATEST_PRODUCTION;
+    let mut records = kafka_log::snapshot::bootstrap_records(version);
+    records.extend(metadata.to_records_at(version).unwrap());
     log.append(at(epoch, log.end().await.unwrap().end_offset.0, records)).await.unwrap();
 }
