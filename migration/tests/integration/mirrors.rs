@@ -185,6 +185,8 @@ async fn the_log_keeps_nothing_for_a_mirror_so_one_that_is_too_far_behind_gets_a
     let calls = Calls::new();
     let mirror = RunningMirror::start(&cluster, "log", PlainStore::new(&store, &calls));
     mirror.check_equal().await;
+    cluster.change(4, 10).await;
+    mirror.check_equal().await;
 
     store.lose_answers(1);
     cluster.change(2, 10).await;
