@@ -185,6 +185,8 @@ async fn the_log_keeps_nothing_for_a_mirror_so_one_that_is_too_far_behind_gets_a
     let calls = Calls::new();
     let mirror = RunningMirror::start(&cluster, "log", PlainStore::new(&store, &calls));
     mirror.check_equal().await;
+    cluster.change(4, 10).await;
+    mirror.check_equal().await;
 
     store.lose_answers(1);
     cluster.change(2, 10).await;
@@ -209,6 +211,7 @@ async fn a_mirror_is_not_taken_for_another_logs_once_its_epoch_is_purged() {
     cluster.log.elect(CONTROLLER);
     cluster.change(2, 10).await;
     cluster.calls.begins_at.store(cluster.log.image().position().end_offset.0 - 1, Ordering::SeqCst);
+    cluster.calls.epochs_purged.store(1, Ordering::SeqCst);
     RunningMirror::start(&cluster, "log", rows.open()).check_equal().await;
 }
 
