@@ -13,7 +13,7 @@ impl ClusterLife {
     /// Finalizes. The seed's brokers have no processes, so they are left behind.
     pub(super) async fn finalize(&self) -> Result<FinalizeReport, Failure> {
         let accepted = "BROKER_LEFT_BEHIND:*".parse().map_err(Failure::from_error)?;
-        ask_leader(&self.cluster.data_dir, &ControlRequest::Finalize { accepted, is_locked_out: false }).await
+        ask_leader(&self.cluster.data_dir, &ControlRequest::Finalize { accepted, is_locked_out: true }).await
     }
 
     /// Finalizes, whether or not a killed controller has already done so, and makes one more change.

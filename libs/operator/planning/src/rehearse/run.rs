@@ -204,7 +204,7 @@ impl RehearsalRun<'_> {
         self.compare_and_end_act("second migration", format!("{records} records"), &controller).await?;
 
         let leave_all_behind = Acceptance::new(Code::BrokerLeftBehind, '*');
-        controller.finalize(&[leave_all_behind].into_iter().collect()).await?;
+        controller.finalize_locked_out(&[leave_all_behind].into_iter().collect()).await?;
         let writes_before = self.zookeeper.multi_count();
         let made = self
             .apply_changes(&controller, RehearsalChanges::new(&controller.image(), &self.alive).list_creations())
