@@ -566,6 +566,7 @@ fn count_unclean_elections(records: &[MetadataRecord], image: &MetadataImage) ->
 mod tests {
     use decisions::testkit;
     use metadata_core::contract::MemLog;
+    use metadata_core::hooks::{Change, Requester, Veto};
     use metadata_core::id::NodeId;
     use metadata_core::log::RECORDS_PER_BATCH_MAX;
     use metadata_core::record::{PartitionChangeRecord, TopicRecord};
@@ -729,6 +730,22 @@ mod tests {
             };
             assert_eq!(writer.write(WriteClass::Settings, decide).await, Err(KafkaError::NotController), "{answer:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_decision_that_ignores_the_review_is_vetoed_too_unless_it_is_a_duty_of_the_controller() {
+        let (log, writer, _) = led().await;
+        let mut hooks = WriteHooks::default();
+        hooks.add_policy(Arc::new(|_: &Change, _: &Requester| Err(Veto::new("no"))));
+        let writer = writer.with_hooks(hooks);
+        let create =
+            |number| move |_: &MetadataImage| Ok(ControllerResult { records: vec![topic(number)], answer: () });
+        let class = WriteClass::Administrative;
+        assert_eq!(writer.write(class, create(1)).await, Err(KafkaError::PolicyViolation));
+        assert_eq!(log.image().topics().id("t1"), None);
+        assert_eq!(writer.without_hooks().write(class, create(2)).await, Ok(()));
+        assert_eq!(writer.write_unprompted(class, create(3)).await, Ok(()));
+        assert_eq!(writer.write(WriteClass::LeaderAndIsr, create(4)).await, Ok(()));
     }
 
     #[tokio::test]

@@ -99,8 +99,17 @@ pub fn check_placement(
 
 #[cfg(test)]
 mod tests {
+    use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
+    use metadata_core::record::{FeatureLevelRecord, ZkMigrationState};
+
     use super::*;
-    use crate::testkit::{TOPIC, ids};
+    use crate::ControllerResult;
+    use crate::create_partitions::{NewPartitions, create_partitions};
+    use crate::create_topics::{NewTopic, create_topics};
+    use crate::delete_topics::delete_topics;
+    use crate::elections::ClusterFitness;
+    use crate::features::{FeatureUpdate, UpgradeType, update};
+    use crate::testkit::{TOPIC, broker, ids, image};
 
     #[test]
     fn a_placement_has_the_requested_size_and_only_usable_brokers() {
@@ -121,6 +130,53 @@ mod tests {
             let placed: Vec<_> = placed.iter().map(|replicas| ids(replicas)).collect();
             assert_eq!(check_placement(&topic, &brokers, &placed).err().as_deref(), expected, "{placed:?}");
         }
+    }
+
+    struct RefuseAll;
+
+    impl DecisionReview for RefuseAll {
+        fn place(&self, topic: &PlacementRequest, brokers: &[UsableBroker]) -> Result<Vec<Vec<NodeId>>, ApiError> {
+            NoReview.place(topic, brokers)
+        }
+
+        fn admit(&self, _: &[MetadataRecord]) -> Result<(), ApiError> {
+            Err(KafkaError::PolicyViolation.into())
+        }
+    }
+
+    fn assert_refused<A>(decided: ControllerResult<Vec<Result<A, ApiError>>>) {
+        assert_eq!(decided.records, []);
+        let errors: Vec<_> = decided.answer.into_iter().map(Result::err).collect();
+        assert_eq!(errors, [Some(KafkaError::PolicyViolation.into())]);
+    }
+
+    #[test]
+    fn what_is_refused_is_not_charged_to_the_quota() {
+        let image = image(ZkMigrationState::None, [broker(1).into()]);
+        let fitness = ClusterFitness { image: &image, in_zookeeper: None };
+        let charge = |partitions| panic!("{partitions} partitions were charged");
+        let topic = NewTopic {
+            name: "new".into(),
+            id: Default::default(),
+            partitions: 1,
+            replication_factor: 1,
+            assignments: Vec::new(),
+            configs: Vec::new(),
+        };
+        let growth = NewPartitions { name: "orders".into(), total: 2, assignments: None };
+        assert_refused(create_topics(&fitness, &Default::default(), &[topic], &charge, &RefuseAll));
+        assert_refused(create_partitions(&fitness, &[growth], &charge, &RefuseAll));
+        assert_refused(delete_topics(&image, &[TOPIC], &charge, &RefuseAll));
+    }
+
+    #[test]
+    fn an_upgrade_of_the_metadata_version_is_reviewed() {
+        let name = MetadataVersion::FEATURE_NAME.to_owned();
+        let feature_level = MetadataVersion::V3_6_IV1.level();
+        let old = FeatureLevelRecord { name: name.clone(), feature_level, ..Default::default() };
+        let image = image(ZkMigrationState::None, [old.into()]);
+        let wanted = FeatureUpdate { name, level: MetadataVersion::V3_9_IV0.level(), direction: Some(UpgradeType::Up) };
+        assert_refused(update(&image, MetadataVersionRange::production(), &Default::default(), &[wanted], &RefuseAll));
     }
 
     #[test]
