@@ -3,15 +3,15 @@
 use kafka_log::MetaProperties;
 use kafka_log::disk::FileSystem;
 use kafka_log::layout::{
-    BOOTSTRAP_CHECKPOINT, CACHE_DIR, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR, ROLLED_BACK_DIR,
-    finished_name, list_names,
+    BACKUPS_DIR, BOOTSTRAP_CHECKPOINT, CACHE_DIR, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR,
+    ROLLED_BACK_DIR, finished_name, list_names,
 };
 use kafka_log::lock::DirectoryLock;
 use kafka_log::properties::random_directory_id;
 use kafka_log::snapshot::{SnapshotWriter, bootstrap_records};
 use kafka_log::writer::list_segments;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::NodeId;
+use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
 
 use crate::clock::now;
@@ -19,8 +19,26 @@ use crate::sidecar::Sidecar;
 
 /// The names that we create in a data directory. They don't prevent [`format`], so that it can be run again after an
 /// interruption.
-const OWN_NAMES: [&str; 6] =
-    [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
+const OWN_NAMES: [&str; 7] =
+    [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR, BACKUPS_DIR];
+
+/// Whose a data directory is, according to its `meta.properties`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DirectoryIdentity {
+    /// The node that the directory belongs to.
+    pub node_id: NodeId,
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The directory's own id. It is only missing in files of old Kafka versions.
+    pub directory_id: Option<DirectoryId>,
+}
+
+impl DirectoryIdentity {
+    pub(crate) fn of(MetaProperties { node_id, cluster_id, directory_id }: MetaProperties) -> Self {
+        Self { node_id, cluster_id, directory_id }
+    }
+}
 
 /// The name of something in a directory that we did not create, if there is anything.
 pub(crate) fn foreign_content(layout: &DirectoryLayout) -> Result<Option<String>> {

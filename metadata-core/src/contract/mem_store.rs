@@ -28,6 +28,8 @@ struct MemStoreState {
     image: MetadataImage,
     position: Position,
     synced: bool,
+    /// The log whose mirror it is.
+    mirror_of: Option<String>,
     claim: Option<KraftLeadership>,
     /// When the epoch of the claim began in the claimant's log.
     claim_epoch_start: Option<TimestampMs>,
@@ -86,6 +88,7 @@ impl MemStore {
     }
 
     /// An empty store that breaks one promise.
+    #[doc(hidden)]
     pub fn broken(mutant: StoreMutant) -> Self {
         Self { mutant: Some(mutant), ..Self::default() }
     }
@@ -99,6 +102,7 @@ impl MemStore {
 
     /// Makes the store report this capability, without changing how it behaves.
     #[must_use]
+    #[doc(hidden)]
     pub fn declaring(self, capability: StoreCapability) -> Self {
         Self { declared: Some(capability), ..self }
     }
@@ -115,11 +119,13 @@ impl MemStore {
 
     /// Refuses the next `count` batches as if the server could not be reached. They do not happen, but the writer can't
     /// know that.
+    #[doc(hidden)]
     pub fn fail_batches(&self, count: usize) {
         self.state().batches_to_fail = count;
     }
 
     /// The next `count` batches happen, and the writer gets no answer.
+    #[doc(hidden)]
     pub fn lose_answers(&self, count: usize) {
         self.state().answers_to_lose = count;
     }
@@ -378,6 +384,19 @@ impl MetadataStore for MemStore {
             failed: false,
         };
         Ok(Box::new(MemWriter { queue: Arc::new(Mutex::new(queue)) }))
+    }
+
+    async fn dedicate(&self, log: &str) -> Result<bool> {
+        let mut state = self.state();
+        let is_allowed = match &state.mirror_of {
+            Some(owner) => owner == log,
+            None => state.claim.is_none() && state.image.same_metadata(&MetadataImage::empty()),
+        };
+        if !is_allowed && !self.has_bug(StoreMutant::DedicatedToAnyLog) {
+            return Err(Error::not_applied(ErrorKind::Invalid, "the store is neither empty nor a mirror of this log"));
+        }
+        state.mirror_of = Some(log.to_owned());
+        Ok(true)
     }
 }
 

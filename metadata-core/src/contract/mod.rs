@@ -20,10 +20,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+#[doc(hidden)]
 pub use cases::{CASES, CaseOutcome, StoreCase};
 pub use log_cases::{LogHarness, check_log_case, log_case_names, run_log_case};
 pub use mem_log::{LogMutant, MemLog};
 pub use mem_store::{MemStore, leadership};
+#[doc(hidden)]
 pub use mutant::{DeletableFamily, KraftOnly, StoreMutant};
 pub use split_mix::SplitMix64;
 pub use workload::ChangeWorkload;
@@ -43,12 +45,6 @@ pub trait StoreHarness: Send {
     /// A leadership newer than any before, of a node that differs from the last one where the backend has several.
     async fn elect_next_leader(&mut self) -> KraftLeadership;
 
-    /// Whether a leadership that the harness did not hand out may be tried on the store: a projection judges any claim
-    /// by itself, but a log knows only real elections.
-    fn takes_made_up_leadership(&self) -> bool {
-        true
-    }
-
     /// Loses the answers to the next `count` writes: they may happen, but the writer must not know. Returns whether
     /// this harness can do it.
     async fn lose_answers(&mut self, count: usize) -> bool {
@@ -57,7 +53,7 @@ pub trait StoreHarness: Send {
     }
 
     /// Gives the empty store this metadata without a claim, as the cluster's former controller would have, and returns
-    /// the comparison of the store with an image. `None` for a store that no migration begins with, such as a log.
+    /// the comparison of the store with an image. `None` for a store that no migration begins with.
     async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
         let _ = metadata;
         None
@@ -90,6 +86,8 @@ macro_rules! contract_tests {
                 a_store_ahead_of_the_log_is_not_claimed
                 a_survey_says_what_a_claim_would_find_and_claims_nothing
                 another_copy_of_the_log_does_not_claim
+                a_mirror_of_one_log_is_not_dedicated_to_another
+                a_store_with_metadata_is_not_dedicated
                 a_barrier_settles_everything_submitted
                 dropping_receipts_cancels_nothing
                 after_a_barrier_no_outcome_is_open
@@ -127,6 +125,7 @@ pub fn case_names() -> Vec<&'static str> {
 /// What a case has expected of a store or a log, and what it has found.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
+#[doc(hidden)]
 pub struct BrokenPromise(String);
 
 impl BrokenPromise {
@@ -163,6 +162,7 @@ pub fn run_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) {
 /// # Panics
 /// When there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
+#[doc(hidden)]
 pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) -> Result<CaseOutcome, BrokenPromise> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
     run_in_runtime(pin!(async {

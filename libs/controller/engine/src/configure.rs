@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
+use std::sync::Arc;
 
 use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use broker_service::settings::ServingSettings;
 use checks::{ControllerFacts, MigrationProcedure};
 use data_directory::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
+use diagnostics::{Failure, FailureCode};
 use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
@@ -23,6 +25,7 @@ use store_kraft::{PeerOptions, PeerSecurity};
 use zk_session::config::ZkSettings;
 
 use crate::options::{BrokerServiceOptions, ControllerOptions};
+use crate::without_zookeeper::NoZooKeeper;
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.
 const DELETED_TOPICS_SHARE: f64 = 0.2;
@@ -34,12 +37,16 @@ impl ControllerOptions {
     /// The key, and why its value, or the file that it names, can't be used.
     pub fn from_config(config: &ControllerConfig) -> Result<Self, ConfigError> {
         let quorum = &config.quorum;
-        let read = |file: &Path| {
-            std::fs::read_to_string(file)
-                .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
-        };
-        let settings = ZkSettings::from_properties(&quorum.properties, &read)?;
-        let brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
+        let mut settings = read_zookeeper_settings(quorum)?;
+        let mut brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
+        let connector = if settings.names_zookeeper() { settings.client.connector()? } else { Arc::new(NoZooKeeper) };
+        // Relays are for brokers in ZooKeeper mode.
+        if !settings.names_zookeeper()
+            && let Some(brokers) = &mut brokers
+            && brokers.relay_endpoints.take().is_some()
+        {
+            settings.notes.push("the keys zk2kraft.relay.* have no effect: zookeeper.connect is not set".to_owned());
+        }
         Ok(Self {
             metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
             inter_broker_protocol: quorum.broker_protocol_version,
@@ -48,9 +55,31 @@ impl ControllerOptions {
             successor: brokers.as_ref().map(|_| SuccessorConfig::of(config)).transpose()?,
             brokers,
             serving: ServingSettings::of(&quorum.properties)?,
-            ..Self::new(settings.client.connector()?, settings)
+            accepted: quorum.accepted.clone(),
+            ..Self::new(connector, settings)
         })
     }
+}
+
+/// The settings for ZooKeeper, with the credentials in the files that they name.
+pub(crate) fn read_zookeeper_settings(quorum: &QuorumConfig) -> Result<ZkSettings, ConfigError> {
+    let read = |file: &Path| {
+        std::fs::read_to_string(file)
+            .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
+    };
+    ZkSettings::of_controller(&quorum.properties, &read)
+}
+
+/// The failure for a controller's file that can't be used.
+pub fn explain_unusable_file(file: Option<&Path>, error: ConfigError) -> Failure {
+    let name = match file {
+        Some(file) => file.display().to_string(),
+        None => "the controller's file".to_owned(),
+    };
+    Failure::usage(format!("{name} can't be used"))
+        .classify(FailureCode::ConfigInvalid)
+        .because_of(error)
+        .next("correct the file; docs/reference/cli/controller.md describes its keys")
 }
 
 fn unusable(reason: impl Display) -> ConfigError {
@@ -209,11 +238,9 @@ fn configure_peers(quorum: &QuorumConfig, address: &str) -> Result<PeerOptions, 
     let security = match quorum.peer_protocol.clone() {
         PeerProtocol::Unset | PeerProtocol::Plaintext => Ok(PeerSecurity::Plaintext),
         #[cfg(feature = "tls")]
-        PeerProtocol::Tls { keystore, truststore } => Ok(PeerSecurity::Tls(store_kraft::PeerTls {
-            authorities: truststore,
-            certificate: keystore.clone(),
-            key: keystore,
-        })),
+        PeerProtocol::Tls { keystore, truststore } => {
+            Ok(PeerSecurity::Tls(store_kraft::PeerTls::new(truststore, &keystore, &keystore)))
+        }
         #[cfg(not(feature = "tls"))]
         PeerProtocol::Tls { .. } => Err("this program was built without the feature \"tls\""),
     };

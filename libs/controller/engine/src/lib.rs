@@ -27,6 +27,8 @@ pub mod audit;
 #[doc(hidden)]
 pub mod change;
 mod changes;
+#[doc(hidden)]
+pub mod cluster_check;
 mod compare;
 mod configure;
 #[doc(hidden)]
@@ -36,6 +38,7 @@ mod interceptor;
 mod inventory;
 #[cfg(feature = "test-requests")]
 mod log_entrance;
+mod marks;
 #[doc(hidden)]
 pub mod monitoring;
 mod options;
@@ -46,12 +49,14 @@ mod report;
 mod rollback;
 mod settings;
 mod stage_gates;
+mod standing_acceptances;
 mod startup;
 mod takeover;
 mod takeover_order;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub mod testkit;
+mod without_zookeeper;
 mod zookeeper_store;
 
 pub use control_protocol::{
@@ -61,15 +66,18 @@ pub use control_protocol::{
     RollbackOrder, RollbackReport, RollbackStep, ServedReport, StatusReport, SyncedReport, TakeoverReport,
     TakeoverRequest, UnreadyReport, VerifyReport,
 };
-pub use diagnostics::{Acceptance, AcceptedFindings, Code, ExitStatus, Failure, NextStep, OperatorAction};
+pub use diagnostics::{
+    Acceptance, AcceptedFindings, Code, ExitStatus, Failure, FailureCode, NextStep, OperatorAction, Recovery,
+};
 pub use kafka_config::controller_config::ControllerConfig;
 pub use kafka_config::kraft_mode::KafkaRelease;
 pub use kafka_config::{BrokerRelease, ConfigError, Properties};
 pub use {metadata_core, migration};
 
+pub use self::cluster_check::{CheckedCluster, check_cluster};
 pub use self::compare::ComparisonDetail;
 pub use self::compare::{ComparisonTarget, compare};
-pub use self::configure::{describe_controller, describe_controllers, read_client_security};
+pub use self::configure::{describe_controller, describe_controllers, explain_unusable_file, read_client_security};
 #[doc(inline)]
 pub use self::control::ProgressReporter;
 pub use self::interceptor::PortInterceptor;
@@ -77,14 +85,14 @@ pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
-pub use self::process::ControllerCollector;
 pub use self::process::{Controller, ControllerEnd, RunOptions, RunningController};
+pub use self::process::{ControllerCollector, stopped_failure};
 pub use self::process::{StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk};
 pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};
 pub use self::rollback::ShutdownReason;
 pub use self::rollback::check_nothing_to_roll_back;
-pub use self::stage_gates::*;
+pub use self::stage_gates::{GateContext, GatedStage, StageGate, StageGates};
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::startup::start::{gather_start_facts, refuse_start};
 pub use self::takeover::deletions::find_stuck_deletions;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use broker_service::serve::live_zk_mode_brokers;
 use control_protocol::{
     BrokerModes, ChangeReport, FinalizeChecks, FinalizeReport, QuorumReport, SyncedReport, VerifyReport,
-    explain_store_error,
 };
 use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, list_repair_steps};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
@@ -22,6 +21,7 @@ use crate::change::MetadataChange;
 use crate::changes::{self};
 use crate::compare::{ComparisonDetail, ComparisonTarget, compare_during_dual_write};
 use crate::control::ProgressReporter;
+use crate::marks::{check_marks, with_all_marked};
 use crate::quorum::{explain_membership_failure, report_quorum, wait_until_active};
 use crate::report::refusal::reasons_of;
 
@@ -105,25 +105,44 @@ impl Controller {
     /// Accepting `BROKER_NOT_ASKED` skips a broker that does not answer. Accepting `BROKER_LEFT_BEHIND:*` finalizes
     /// although brokers in ZooKeeper mode will no longer get any metadata.
     ///
+    /// The log directories of every broker must have been marked, so that its old file can no longer start it. The
+    /// controller can't see that, so accept `DIRECTORIES_UNMARKED` for each broker once it is done. The refusal says how.
+    ///
     /// # Errors
     /// Blocked, with every reason; or it is unknown whether it happened. A finalization can't be undone.
     pub async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        let accepted = &self.add_accepted(accepted);
+        if let Err(unmarked) = check_marks(&self.log.image(), accepted) {
+            // Any other obstacle is reported first, because the marks are the last step: a rollback has to undo them.
+            let checked = self.check_finalize(accepted).await?;
+            return if checked.already { Ok(checked) } else { Err(unmarked) };
+        }
         self.check_clients(accepted).await?;
         // No rollback may begin between the check of the end conditions and the write.
         let _ledger = self.ledger.lock().await;
         self.finalize_with(accepted, false).await
     }
 
-    /// Checks everything that [`Self::finalize`] checks, but does not finalize.
+    /// [`Self::finalize`] for the stage that has just marked the log directories of every broker.
+    ///
+    /// # Errors
+    /// The others of [`Self::finalize`].
+    pub async fn finalize_locked_out(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.finalize(&with_all_marked(accepted)).await
+    }
+
+    /// Checks everything that [`Self::finalize`] checks except for the marks, and does not finalize.
     ///
     /// # Errors
     /// Blocked, with every reason.
     pub async fn check_finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        let accepted = &self.add_accepted(accepted);
         self.check_clients(accepted).await?;
         self.finalize_with(accepted, true).await
     }
 
     async fn check_clients(&self, accepted: &AcceptedFindings) -> Result<(), Failure> {
+        self.check_running()?;
         let Some(observers) = &self.observers else { return Ok(()) };
         observers.restarts.accept(&self.log.image(), accepted).await;
         observers.clients.await_verdict(accepted).await.check()
@@ -137,6 +156,7 @@ impl Controller {
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
                  controllers",
             )
+            .classify(diagnostics::FailureCode::TooEarly)
             .next_by(OperatorAction::TakeOver, "wait until they have shown it, or until the takeover is rolled back"));
         }
 
@@ -148,7 +168,7 @@ impl Controller {
                     WriteOutcome::NotApplied => "the migration is not finalized",
                     WriteOutcome::Unknown => "it is not known whether the migration is finalized",
                 };
-                explain_store_error(error)
+                self.explain_migration_error(error)
                     .while_doing(what)
                     .whys(reasons_of(&status))
                     .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
@@ -190,6 +210,7 @@ impl Controller {
             .whys(blockers.iter().map(ToString::to_string))
             .with_codes(self.end_conditions.codes())
             .next("fix these problems, then run the same command again");
+        let failure = crate::report::refusal::classify_refused_finalization(failure, blockers);
         steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next)
     }
 
@@ -208,11 +229,12 @@ impl Controller {
     async fn pause_for_comparison(&self) -> Result<DualWritePause, Failure> {
         let held = timeout(SETTLE_MAX, self.handle.hold()).await.map_err(|_| {
             Failure::failed("can't compare now")
+                .temporary()
                 .why(format!("dual-write did not settle within {} s", SETTLE_MAX.as_secs()))
                 .next_by(OperatorAction::ShowStatus, "try again once you know the reason")
         })?;
         held.map_err(|error| {
-            explain_store_error(error)
+            self.explain_migration_error(error)
                 .while_doing("can't compare now")
                 .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
         })
@@ -232,7 +254,7 @@ impl Controller {
             Err(Error::not_applied(ErrorKind::Unavailable, message))
         });
         repaired.map_err(|error| {
-            explain_store_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
+            self.explain_migration_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
                 OperatorAction::ShowStatus,
                 "the controller corrects ZooKeeper as soon as it can; see what delays it",
             )
