@@ -128,7 +128,8 @@ async fn an_offset_that_retention_has_removed_is_an_error() {
     let mut slow = follow(&log, 0);
     next_topic(&mut slow).await.unwrap();
 
-    // Only a full segment is removed, which has 8 MiB.
+    // Only a full segment of 8 MiB is removed, and only together with an older snapshot.
+    log.take_snapshot().await.unwrap();
     let config = |number| config_record(&ConfigResource::topic("t1"), &format!("c{number}"), Some("v".repeat(32_000)));
     for _ in 0..10 {
         write(&log, (0..32).map(config).collect()).await;
