@@ -11,6 +11,7 @@ use control_protocol::roll::{
 };
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::{Failure, OperatorAction, run_blocking};
+use kafka_common::KafkaError;
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
 use metadata_core::id::NodeId;
 
@@ -337,6 +338,11 @@ impl Controller {
 
         let service = self.service().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         service.unregister_broker(id).await.map_err(|error| {
+            if error.error == KafkaError::PolicyViolation {
+                return Failure::blocked(format!("a policy of this controller does not let broker {id} be retired"))
+                    .why(error.message)
+                    .next("meet that policy, or change it in the program that runs the controllers");
+            }
             Failure::failed(format!("it is not known whether broker {id} is retired"))
                 .classify(diagnostics::FailureCode::OutcomeUnknown)
                 .why(error.to_string())
