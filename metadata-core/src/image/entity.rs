@@ -92,7 +92,6 @@ impl fmt::Debug for ConfigEntries {
 /// Ordered by user, so that all quotas of a user are adjacent
 /// ([`MetadataImage::quotas_of_user`](super::MetadataImage::quotas_of_user)).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-#[doc(hidden)]
 pub struct QuotaEntity(pub BTreeMap<Arc<str>, Option<Arc<str>>>);
 
 impl Ord for QuotaEntity {
@@ -127,7 +126,6 @@ impl From<&ClientQuotaRecord> for QuotaEntity {
 
 /// The value of a quota. Two values are equal when their bits are, so that a NaN equals itself.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
 pub struct QuotaValue(pub f64);
 
 impl PartialEq for QuotaValue {
@@ -145,12 +143,10 @@ impl Hash for QuotaValue {
 }
 
 /// The quotas of one entity, by key.
-#[doc(hidden)]
 pub type QuotaEntries = BTreeMap<Arc<str>, QuotaValue>;
 
 /// A user's credential of one mechanism.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[doc(hidden)]
 pub struct ScramKey {
     /// The user.
     pub user: Arc<str>,
@@ -404,7 +400,6 @@ impl AclsImage {
 
 /// A delegation token (KIP-48). Its HMAC is stored nowhere: servers derive it from the id and their secret key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct DelegationToken {
     /// The owner, for example `User:alice`.
     pub owner: Arc<str>,
@@ -433,6 +428,7 @@ impl DelegationToken {
     }
 
     /// The record that recreates this token.
+    #[doc(hidden)]
     pub fn to_record(&self, token_id: &str) -> DelegationTokenRecord {
         DelegationTokenRecord {
             unknown_tags: Default::default(),
