@@ -407,7 +407,7 @@ mod tests {
     #[test]
     fn the_rules_and_the_operators_side_build_without_a_controller() {
         for name in ["checks", "control-protocol", "rollout", "terminal"] {
-            for below in ["broker-service", "controller", "store-kraft", "store-zk"] {
+            for below in ["broker-service", "controller-engine", "store-kraft", "store-zk"] {
                 let through_another = [(name, "helper", Some("dev")), ("helper", below, None)];
                 assert_eq!(wrong(&through_another), [format!("{below} must not be below {name}")]);
             }
