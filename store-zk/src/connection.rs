@@ -110,3 +110,37 @@ impl ZkStore {
 fn invalid_config(error: ConfigError) -> Error {
     Error::not_applied(ErrorKind::Invalid, error.to_string())
 }
+
+#[cfg(test)]
+mod on_files {
+    use fencing::QuorumIdentity;
+    use zk_session::fake::FakeZooKeeper;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_settings_of_a_file_reach_the_store_and_its_secrets_are_not_shown() {
+        let folder = tempfile::tempdir().unwrap();
+        let login = folder.path().join("login");
+        std::fs::write(&login, "username=kafka\npassword=hunter1\n").unwrap();
+        let lines = [
+            "zookeeper.connect=localhost:2181/kafka",
+            &format!("zookeeper.auth.sasl.file={}", login.display()),
+            "zookeeper.set.acl=true",
+            "delete.topic.enable=false",
+            "password.encoder.secret=hunter2",
+        ];
+        let file = folder.path().join("server.properties");
+        std::fs::write(&file, lines.join("\n")).unwrap();
+        let mut connection = ZkConnection::from_file(&file).unwrap();
+        let shown = format!("{connection:?}");
+        assert!(shown.contains("localhost:2181/kafka") && !shown.contains("hunter"), "{shown}");
+
+        connection.connector = Arc::new(FakeZooKeeper::new().connector());
+        let quorum = QuorumIdentity { cluster_id: String::new(), log_id: String::new() };
+        let store = ZkStore::connect(&connection, ZkStoreOptions::new(quorum, [].into())).await.unwrap();
+        assert!(store.options().secure && !store.options().delete_topics);
+        assert_eq!(store.options().secret, Some(PasswordSecret::new("hunter2")));
+        assert!(!format!("{store:?}").contains("hunter"));
+    }
+}

@@ -6,7 +6,6 @@ use fencing::QuorumIdentity;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use store_zk::{ZkConnection, ZkStore, ZkStoreOptions};
-use zk_servers::start_shared_server;
 use zk_session::fake::FakeZooKeeper;
 use znodes::backup::ZkBackup;
 
@@ -30,25 +29,6 @@ async fn the_cluster_id_is_read_and_its_absence_is_not_an_outage() {
     let empty = ZkConnection::over(Arc::new(FakeZooKeeper::new().connector()));
     let error = empty.read_cluster_id().await.unwrap_err();
     assert!(error.kind() == ErrorKind::Invalid && error.to_string().contains("chroot"), "{error}");
-}
-
-#[tokio::test]
-async fn the_settings_of_a_file_reach_the_store_and_its_secret_is_not_shown() {
-    let address = start_shared_server().await.unwrap().address().to_string();
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("server.properties");
-    let login = folder.path().join("login");
-    std::fs::write(&login, "username=kafka\npassword=hunter1\n").unwrap();
-    let settings = "zookeeper.set.acl=true\ndelete.topic.enable=false\npassword.encoder.secret=hunter2";
-    let text = format!("zookeeper.connect={address}\nzookeeper.auth.digest.file={}\n{settings}\n", login.display());
-    std::fs::write(&file, text).unwrap();
-
-    let connection = ZkConnection::from_file(&file).unwrap();
-    let store = ZkStore::connect(&connection, options()).await.unwrap();
-    assert!(store.options().secure && !store.options().delete_topics && store.options().secret.is_some());
-    for shown in [format!("{connection:?}"), format!("{store:?}")] {
-        assert!(shown.contains(&address) && !shown.contains("hunter"), "{shown}");
-    }
 }
 
 #[test]
