@@ -4,7 +4,7 @@
 //! During dual-write, ZooKeeper is slightly behind the log. When it is behind by more than a [`DivergenceBudget`],
 //! *administrative* writes wait for it, so that a rollback never loses more than that. Changes of brokers, leaders and
 //! in-sync replicas never wait, so an outage of ZooKeeper takes no partition offline. Before the copy, everything but
-//! the brokers' own registrations is refused with an error that clients retry. [`admission`] is the rule, a table
+//! the brokers' own registrations is refused with an error that clients retry. `admission` is the rule, a table
 //! (`as_markdown` prints it).
 //!
 //! A controller that embeds the migration creates one [`Gate`], feeds it, and calls it before each append:
