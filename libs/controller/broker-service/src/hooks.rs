@@ -49,7 +49,8 @@ impl WriteHooks {
         self.time_limit = limit;
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether there is neither a placer nor a policy.
+    pub fn is_empty(&self) -> bool {
         self.placer.is_none() && self.policies.is_empty()
     }
 }

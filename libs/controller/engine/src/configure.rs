@@ -91,7 +91,6 @@ fn unusable(reason: impl Display) -> ConfigError {
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
-#[doc(hidden)]
 pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, ConfigError> {
     let protocol_at = |name: &String| {
         let listener = BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
@@ -163,7 +162,6 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
-#[doc(hidden)]
 pub fn describe_controller(config: &ControllerConfig) -> Result<ControllerFacts, ConfigError> {
     let mut facts = describe_controllers(&config.quorum)?;
     facts.ids.insert(config.node_id);
@@ -183,7 +181,6 @@ pub fn describe_controller(config: &ControllerConfig) -> Result<ControllerFacts,
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
-#[doc(hidden)]
 pub fn read_client_security(quorum: &QuorumConfig) -> Result<ChannelSecurity, ConfigError> {
     client_security(&quorum.client()).map_err(|why| unusable(format!("among the keys {}*: {why}", keys::CLIENT_PREFIX)))
 }

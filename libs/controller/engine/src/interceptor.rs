@@ -8,7 +8,6 @@ use zk_session::ZkConnector;
 
 /// Stands between a controller and its ports, for example to trace it, or to kill it at a chosen moment. A method that
 /// is not overridden changes nothing.
-#[doc(hidden)]
 pub trait PortInterceptor: Send + Sync {
     /// Wraps the connector to ZooKeeper.
     fn connector(&self, inner: Arc<dyn ZkConnector>) -> Arc<dyn ZkConnector> {

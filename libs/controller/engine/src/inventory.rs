@@ -50,7 +50,6 @@ type NamedTopic = (TopicName, Vec<MetadataResponsePartition>);
 
 /// A cluster as its brokers report it. It contains no secrets, because brokers never report those.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ClusterInventory {
     /// The configs of each broker and each topic, by a name such as `broker 1`. The value is `None` for a default or a secret.
     configs: BTreeMap<String, BTreeMap<String, Option<String>>>,

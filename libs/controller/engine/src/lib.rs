@@ -1,37 +1,17 @@
-//! A whole controller, for programs that embed one: the metadata log of a data directory, a ZooKeeper, the migration
-//! between them, and the brokers that are served. `zk2kraft` is a command line around it.
+//! What runs inside a controller: the metadata log of a data directory, a ZooKeeper, the migration between them, and the brokers
+//! that are served. It is internal, and the crate `controller` is its stable interface.
 //!
 //! [`Controller::run`] starts one from its file, and returns a [`RunningController`]. The [`Controller`] in it takes a live
-//! cluster over, and later gives it back, or finalizes the migration and hands over to Apache Kafka's own controllers:
-//!
-//! ```no_run
-//! use controller_engine::{Controller, ControllerConfig, TakeoverRequest};
-//!
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let controller = Controller::run(ControllerConfig::read("controller.properties".as_ref())?).await?;
-//! controller.take_over(TakeoverRequest::default()).await?;
-//! let end = controller.wait_for_end().await?;
-//! controller.stop().await?;
-//! println!("ended: {end:?}");
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! `examples/take_over.rs` is a whole program, and `docs/guides/library.md` shows its file. The crate re-exports what its signatures
-//! name, so a program needs only tokio beside it. The feature `tls` adds TLS to ZooKeeper, between controllers, and with brokers.
+//! cluster over, and later gives it back, or finalizes the migration and hands over to Apache Kafka's own controllers.
 //!
 //! It prints nothing, and knows no command line: where an operator has to ask for something, a [`Failure`] names an [`OperatorAction`].
 
-#[doc(hidden)]
 pub mod audit;
-#[doc(hidden)]
 pub mod change;
 mod changes;
-#[doc(hidden)]
 pub mod cluster_check;
 mod compare;
 mod configure;
-#[doc(hidden)]
 pub mod control;
 mod end_conditions;
 mod interceptor;
@@ -39,7 +19,6 @@ mod inventory;
 #[cfg(feature = "test-requests")]
 mod log_entrance;
 mod marks;
-#[doc(hidden)]
 pub mod monitoring;
 mod options;
 mod process;
@@ -54,7 +33,6 @@ mod startup;
 mod takeover;
 mod takeover_order;
 #[cfg(feature = "testkit")]
-#[doc(hidden)]
 pub mod testkit;
 mod without_zookeeper;
 mod zookeeper_store;
@@ -78,15 +56,14 @@ pub use self::cluster_check::{CheckedCluster, check_cluster};
 pub use self::compare::ComparisonDetail;
 pub use self::compare::{ComparisonTarget, compare};
 pub use self::configure::{describe_controller, describe_controllers, explain_unusable_file, read_client_security};
-#[doc(inline)]
 pub use self::control::ProgressReporter;
 pub use self::interceptor::PortInterceptor;
 pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
+pub use self::process::ControllerCollector;
 pub use self::process::{Controller, ControllerEnd, RunOptions, RunningController};
-pub use self::process::{ControllerCollector, stopped_failure};
 pub use self::process::{StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk};
 pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};

@@ -16,7 +16,6 @@ use crate::changes::{append_failure, check_ready, gate_failure, writes_closed_fa
 /// The log, with the gate and the write lock that guard it. A writer may hold the lock for many changes, so that it can
 /// predict their offsets. It must release the lock before it waits at the gate, because it would otherwise block
 /// changes that the gate lets through.
-#[doc(hidden)]
 pub struct LogEntrance {
     /// The controller's log.
     pub log: Arc<dyn MetadataLog>,

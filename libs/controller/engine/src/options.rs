@@ -25,7 +25,6 @@ use crate::zookeeper_store::is_migration_enabled;
 /// The options of a controller, besides its directory.
 #[derive(Clone)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct ControllerOptions {
     /// How to reach the ZooKeeper.
     pub connector: Arc<dyn ZkConnector>,
@@ -130,7 +129,6 @@ impl ControllerOptions {
 
 /// How a controller serves brokers.
 #[derive(Debug, Clone)]
-#[doc(hidden)]
 pub struct BrokerServiceOptions {
     /// The address that the controller listens on: `host:port`.
     pub listen: String,

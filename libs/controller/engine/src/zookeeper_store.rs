@@ -12,13 +12,11 @@ use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use znodes::znode::password::PasswordSecret;
 
 /// Checks the value of a topic's config as brokers do, for imports.
-#[doc(hidden)]
 pub fn check_topic_config(name: &str, value: &str) -> Result<(), ConfigError> {
     ConfigDefs::topic().check_value(name, value).map_err(ConfigError::new)
 }
 
 /// The store of a ZooKeeper, as a controller of `quorum` sees it. Nothing is opened yet.
-#[doc(hidden)]
 pub fn zk_store(
     connector: Arc<dyn ZkConnector>,
     settings: &ZkSettings,

@@ -41,7 +41,6 @@ pub struct ComparisonDetail {
 
 /// A ZooKeeper to compare with.
 #[derive(Clone, Copy)]
-#[doc(hidden)]
 pub struct ComparisonTarget<'a> {
     /// ZooKeeper as a store.
     pub store: &'a ZkStore,
@@ -56,7 +55,6 @@ pub struct ComparisonTarget<'a> {
 ///
 /// # Errors
 /// ZooKeeper can't be read. A difference is not an error.
-#[doc(hidden)]
 pub async fn compare(
     zookeeper: ComparisonTarget<'_>,
     image: &MetadataImage,

@@ -74,7 +74,7 @@ impl MigrationTask {
 }
 
 /// The failure of a call to a controller that was stopped.
-pub fn stopped_failure() -> Failure {
+pub(super) fn stopped_failure() -> Failure {
     Failure::failed("the controller has stopped")
         .classify(FailureCode::ControllerStopped)
         .next("check its log, then start it again")
@@ -110,7 +110,6 @@ impl Controller {
     }
 
     /// Returns when the migration has ended by itself, because the log has stopped.
-    #[doc(hidden)]
     pub async fn wait_until_ended(&self) -> Failure {
         match self.migration.wait().await {
             Some(failure) => failure,

@@ -51,7 +51,7 @@ use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
 pub use self::collector::ControllerCollector;
-pub use self::end::{ControllerEnd, stopped_failure};
+pub use self::end::ControllerEnd;
 use self::end::{LifeStage, MigrationTask};
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
 pub use self::rollback::roll_back_on_disk;
@@ -207,7 +207,6 @@ impl Controller {
     /// - The controller is to serve a cluster with ACLs, and `authorizer.class.name` is not set.
     /// - Only until the claim: there is a blocker that `check` would report, such as a port without a login beside
     ///   protected ones, an id that belongs to a broker, or live brokers that would not be served.
-    #[doc(hidden)]
     pub async fn start(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
         Self::start_unless(std::future::pending(), options, data_dir).await
     }
@@ -240,7 +239,6 @@ impl Controller {
     ///
     /// # Errors
     /// As [`Self::start`].
-    #[doc(hidden)]
     pub async fn start_on(
         log: Arc<dyn QuorumLog>,
         options: ControllerOptions,
@@ -314,7 +312,6 @@ impl Controller {
     ///
     /// # Errors
     /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
-    #[doc(hidden)]
     pub async fn stop(&self) -> Result<(), Failure> {
         let closed = self.close().await;
         self.stage.send_replace(LifeStage::Stopped);
@@ -351,19 +348,16 @@ impl Controller {
 
     /// The furthest position that ZooKeeper has acknowledged, as far as this controller knows. If ZooKeeper is found
     /// behind it, it counts as restored from a backup.
-    #[doc(hidden)]
     pub fn zookeeper_watermark(&self) -> Option<ZkWatermark> {
         *self.log.zookeeper_watermark().borrow()
     }
 
     /// Znodes read from ZooKeeper so far, for whatever reason.
-    #[doc(hidden)]
     pub fn znodes_read(&self) -> u64 {
         self.store.read_totals().znodes
     }
 
     /// An estimate of how many znodes correspond to the metadata in the log.
-    #[doc(hidden)]
     pub fn znodes_expected(&self) -> u64 {
         estimate_znode_count(&self.log.image())
     }

@@ -21,7 +21,6 @@ use control_protocol::{BrokerModes, StatusReport, VerifyReport, explain_store_er
 
 /// The status of a controller that does not answer.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct StatusOnDisk {
     /// The status, as far as the directory shows it.
     pub report: StatusReport,
@@ -35,7 +34,6 @@ pub struct StatusOnDisk {
 ///
 /// # Errors
 /// The log can't be opened.
-#[doc(hidden)]
 pub async fn read_status_on_disk(data_dir: DataDir) -> Result<StatusOnDisk, Failure> {
     let DataDir { node_id, cluster_id, path, .. } = data_dir;
     let log = LogOnDisk::read_async(&path, None).await?;
@@ -89,7 +87,6 @@ fn find_damage(log: &LogOnDisk, path: &Path) -> Option<Failure> {
 /// # Errors
 /// The directory is in use, or one side can't be read; the two belong to different clusters; ZooKeeper was never written
 /// from this log, is ahead of it, or was written meanwhile.
-#[doc(hidden)]
 pub async fn compare_on_disk(
     options: &ControllerOptions,
     data_dir: &DataDir,

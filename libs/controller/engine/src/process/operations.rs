@@ -37,7 +37,6 @@ impl Controller {
     ///
     /// # Errors
     /// The change breaks a rule, or can't be made now.
-    #[doc(hidden)]
     pub async fn change(&self, change: &MetadataChange) -> Result<ChangeReport, Failure> {
         wait_until_active(&*self.log).await?;
         changes::check_ready(self.log.as_ref()).await?;
@@ -56,7 +55,6 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, or it takes over brokers without migration settings.
     #[cfg(feature = "test-requests")]
-    #[doc(hidden)]
     pub async fn open_log_entrance(&self) -> Result<crate::LogEntrance, Failure> {
         wait_until_active(&*self.log).await?;
         if self.takeover.is_some() {
@@ -95,7 +93,6 @@ impl Controller {
     }
 
     /// The status of the gate that holds back administrative changes.
-    #[doc(hidden)]
     pub fn gate(&self) -> GateStatus {
         self.gate.status()
     }

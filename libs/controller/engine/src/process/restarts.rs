@@ -31,7 +31,6 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
-    #[doc(hidden)]
     pub async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
         let question = RollQuestion { accepted: self.add_accepted(&question.accepted), ..question.clone() };
         let mut report = self.assess_roll_among(&question, None).await?;
@@ -145,7 +144,6 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, or serves no brokers.
-    #[doc(hidden)]
     pub async fn prepare_restart(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         wait_until_active(&*self.log).await?;
         let RollObservers { restarts, .. } =
@@ -166,7 +164,6 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, a rule in `roll/gate.rs` of the crate `restart-control` forbids the restart, a gate
     /// is closed, or another operator is restarting brokers.
-    #[doc(hidden)]
     pub async fn allow_restart(
         &self,
         question: RollQuestion,
@@ -316,7 +313,6 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, or the migration is finalized. If the quorum has not answered, it may be recorded all the same.
-    #[doc(hidden)]
     pub async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
         wait_until_leading(&*self.log).await?;
         self.ledger.lock().await.update(|ledger| ledger.turn(direction, &self.log.image())).await

@@ -62,7 +62,6 @@ impl Controller {
     }
 
     /// Whether a rollback has begun, so that it is no fault if a broker is the controller in ZooKeeper.
-    #[doc(hidden)]
     pub fn is_rolling_back(&self) -> bool {
         self.rollback_context.may_have_rolled_back()
     }
@@ -71,7 +70,6 @@ impl Controller {
     ///
     /// # Errors
     /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
-    #[doc(hidden)]
     pub async fn wait_until_over(&self) -> Result<ShutdownReason, Failure> {
         let mut outcome = self.rollback_context.outcome.subscribe();
         let outcome = outcome.wait_for(Option::is_some).await.map(|outcome| outcome.clone());
@@ -92,7 +90,6 @@ impl Controller {
 ///
 /// # Errors
 /// As [`Controller::roll_back`]; or the directory is in use, damaged, can't be read, or belongs to another cluster.
-#[doc(hidden)]
 pub async fn roll_back_on_disk(
     options: ControllerOptions,
     data_dir: DataDir,

@@ -54,10 +54,8 @@ pub struct RunOptions {
     pub overrule_zk_governed: bool,
     /// When overruling, go on even if a partition may have had two leaders, of which one then loses messages.
     pub accepts_loss: bool,
-    #[doc(hidden)]
     pub interceptor: Option<Arc<dyn PortInterceptor>>,
     /// Opens the sessions with ZooKeeper in place of the client that the file describes, for tests.
-    #[doc(hidden)]
     pub connector: Option<Arc<dyn ZkConnector>>,
     /// The program's placement and policies.
     pub hooks: WriteHooks,

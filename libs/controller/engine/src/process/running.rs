@@ -53,7 +53,6 @@ impl RunningController {
     }
 
     /// How many topics the cluster had when the controller started, which is about how many a copy will find.
-    #[doc(hidden)]
     pub fn topics_at_start(&self) -> u64 {
         self.hosted.topics_at_start
     }
@@ -109,7 +108,6 @@ impl RunningController {
     }
 
     /// [`Self::stop`], with the last status even if it fails.
-    #[doc(hidden)]
     pub async fn stop_with_status(&self) -> (StatusReport, Result<(), Failure>) {
         self.stop.make();
         match wait_for_value(self.hosted.outcome.clone()).await {

@@ -218,7 +218,6 @@ impl Controller {
 
     /// How the live brokers in ZooKeeper mode are served; `None` if this controller does not lead, before everything is
     /// copied, and while it is unknown which brokers are alive.
-    #[doc(hidden)]
     pub fn served(&self) -> Option<Vec<ServedReport>> {
         self.watch().borrow().leadership?;
         let service = self.service()?;

@@ -51,7 +51,6 @@ impl Controller {
 
     /// Whether a takeover is under way. It ends when the brokers have shown that they work with this controller, or
     /// when the controller role is given back to them.
-    #[doc(hidden)]
     pub fn is_taking_over(&self) -> bool {
         self.takeover.is_some() && !self.is_proved()
     }

@@ -143,7 +143,8 @@ impl ControllerBuilder {
         tasks.extend(self.spawn_broker_tasks(&writer));
 
         let target = self.options.serving.admin.topics.target;
-        let client_requests = Arc::new(ClientRequestCounter::load(&self.log.raft_dir(), target));
+        let client_requests =
+            Arc::new(ClientRequestCounter::load(&self.log.raft_dir(), target).with_hooks(&self.options.hooks));
         let serving = match &self.options.brokers {
             Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries, &client_requests).await?),
             None => None,

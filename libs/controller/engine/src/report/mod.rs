@@ -59,13 +59,11 @@ pub(crate) fn add_held_back(status: &mut StatusReport, problems: &[ImportProblem
 }
 
 /// The peak resident memory of this process, in bytes; `None` where the system doesn't report it.
-#[doc(hidden)]
 pub fn peak_resident_bytes() -> Option<u64> {
     peak_resident_bytes_of(std::process::id())
 }
 
 /// The peak resident memory of another process, by its process id.
-#[doc(hidden)]
 pub fn peak_resident_bytes_of(pid: u32) -> Option<u64> {
     parse_peak_resident_bytes(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?)
 }

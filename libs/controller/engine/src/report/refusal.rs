@@ -12,7 +12,6 @@ const REFUSALS_MAX: u32 = 3;
 /// Why a migration can't go on by itself; `None` while it can. It waits out transient problems, for example an
 /// unreachable ZooKeeper. Once everything is copied it also waits if its credentials are refused, because a controller
 /// that exits then leaves the cluster without one.
-#[doc(hidden)]
 pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
     let reasons = reasons_of(status);
     match (status.state, status.blocked_by) {
@@ -103,7 +102,6 @@ pub(crate) fn classify_refused_finalization(refusal: Failure, blockers: &[Finali
 }
 
 /// The reasons in a status. One may have several lines.
-#[doc(hidden)]
 pub fn reasons_of(status: &MigrationStatus) -> Vec<String> {
     status.reason.iter().flat_map(|reasons| reasons.each()).cloned().collect()
 }

@@ -451,7 +451,6 @@ async fn end_after_rollback(keeper: SealKeeper, outcome: &watch::Sender<EndingRe
 
 /// Why there is nothing left to control.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum ShutdownReason {
     /// The brokers have ZooKeeper's controller role again.
     RolledBack,
@@ -478,7 +477,6 @@ impl EndingError {
 ///
 /// # Errors
 /// Blocked: there is a migration marker or a KRaft controller, or the controller's epoch is too low.
-#[doc(hidden)]
 pub async fn check_nothing_to_roll_back(
     options: &ControllerOptions,
     cluster_id: &str,

@@ -20,7 +20,6 @@ const WARN_AFTER: Duration = Duration::from_secs(3);
 
 /// What the first inspection found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ClusterSummary {
     /// ZooKeeper's connect string.
     pub connect_string: String,
@@ -47,7 +46,6 @@ impl ClusterSummary {
 /// # Errors
 /// There is no session within the connection timeout, no such chroot or no Kafka cluster, or the credentials are
 /// refused.
-#[doc(hidden)]
 pub async fn inspect_cluster(connector: &dyn ZkConnector) -> Result<ClusterSummary, Failure> {
     inspect_cluster_if_reachable(connector).await?.map_err(Failure::from)
 }

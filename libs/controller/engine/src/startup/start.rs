@@ -40,7 +40,6 @@ pub(super) fn is_first_start(image: &MetadataImage, settings: &ZkSettings) -> bo
 ///
 /// # Errors
 /// ZooKeeper can't be read.
-#[doc(hidden)]
 pub async fn gather_start_facts(
     image: &MetadataImage,
     connector: &Arc<dyn ZkConnector>,
@@ -80,7 +79,6 @@ pub async fn gather_start_facts(
 ///
 /// # Errors
 /// Blocked, with every reason.
-#[doc(hidden)]
 pub fn refuse_start(facts: &ClusterFacts, image: &MetadataImage, settings: &ZkSettings) -> Result<(), Failure> {
     let mut found = check(CheckOccasion::Start, facts);
     if is_first_start(image, settings) {

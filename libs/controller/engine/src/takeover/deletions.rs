@@ -28,7 +28,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// Those of [`ZkStore::read_admin_requests`].
-#[doc(hidden)]
 pub async fn find_stuck_deletions(store: &ZkStore) -> Result<BTreeSet<String>> {
     let deadline = Instant::now() + DELETED_WITHIN;
     let mut stuck = list_marked_topics(store).await?;

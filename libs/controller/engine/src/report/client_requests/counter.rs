@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
+use broker_service::hooks::WriteHooks;
 use broker_service::serve::AnswerObserver;
 use control_protocol::ClientRequestCounts;
 use kafka_common::KafkaError;
@@ -28,6 +29,7 @@ const SAVE_PAUSE: Duration = Duration::from_secs(3);
 pub(crate) struct ClientRequestCounter {
     path: PathBuf,
     target: TargetRelease,
+    has_hooks: bool,
     counts: parking_lot::Mutex<ClientRequestCounts>,
     changed: Notify,
     /// What the file holds. It is locked during a write, so that older counts never replace newer ones.
@@ -51,6 +53,7 @@ impl ClientRequestCounter {
         let counter = Self {
             path,
             target,
+            has_hooks: false,
             counts: counts.into(),
             changed: Notify::new(),
             saved: saved.into(),
@@ -60,6 +63,11 @@ impl ClientRequestCounter {
             tracing::error!("{warning}");
         }
         counter
+    }
+
+    /// A program's veto is meant, and is not harm that the migration has done. So POLICY_VIOLATION is not counted if it has hooks.
+    pub(crate) fn with_hooks(self, hooks: &WriteHooks) -> Self {
+        Self { has_hooks: !hooks.is_empty(), ..self }
     }
 
     /// A warning if the file could not be read, and is still there.
@@ -122,7 +130,10 @@ impl ClientRequestCounter {
 
 impl AnswerObserver for ClientRequestCounter {
     fn note_answer(&self, client: &RequestCaller, request: &Request, version: i16, response: &Response) {
-        let error_codes = response.client_error_codes();
+        let mut error_codes = response.client_error_codes();
+        if self.has_hooks {
+            error_codes.retain(|code| KafkaError::of_code(*code) != Some(KafkaError::PolicyViolation));
+        }
         let reasons = match self.target {
             TargetRelease::Kafka4 => kafka_4::find_reasons_to_refuse(request, version, response),
             TargetRelease::Kafka3_9 => Default::default(),
@@ -169,6 +180,10 @@ mod on_files {
 
     /// Alice asks for three topics in version 1, and is denied two of them.
     fn create_topics(counter: &ClientRequestCounter) {
+        answer_with(counter, [0, 29, 29]);
+    }
+
+    fn answer_with(counter: &ClientRequestCounter, codes: [i16; 3]) {
         let alice = RequestCaller {
             address: ([10, 0, 0, 7], 0).into(),
             principal: KafkaPrincipal::user("alice"),
@@ -176,9 +191,23 @@ mod on_files {
             client_id: String::new(),
         };
         let request = CreateTopicsRequest::default().with_topics(vec![CreatableTopic::default(); 3]);
-        let results = [0, 29, 29].map(|code| CreatableTopicResult::default().with_error_code(code));
+        let results = codes.map(|code| CreatableTopicResult::default().with_error_code(code));
         let response = CreateTopicsResponse::default().with_topics(results.into());
         counter.note_answer(&alice, &Request::CreateTopics(request), 1, &Response::CreateTopics(response));
+    }
+
+    #[test]
+    fn a_programs_veto_is_not_a_refusal_but_a_failed_hook_is() {
+        let folder = tempfile::tempdir().unwrap();
+        let count = |hooks: &WriteHooks| {
+            let counter = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4).with_hooks(hooks);
+            answer_with(&counter, [0, 44, -1]);
+            Vec::from_iter(counter.read().refused.into_keys())
+        };
+        let mut hooks = WriteHooks::default();
+        assert_eq!(count(&hooks), ["CreateTopics.POLICY_VIOLATION", "CreateTopics.UNKNOWN_SERVER_ERROR"]);
+        hooks.set_placer(Arc::new(metadata_core::hooks::StripedPlacer::new()));
+        assert_eq!(count(&hooks), ["CreateTopics.UNKNOWN_SERVER_ERROR"]);
     }
 
     #[tokio::test]

@@ -1,0 +1,4 @@
+//! Whole controllers, and their options.
+
+mod mirrors;
+mod options;
