@@ -97,7 +97,11 @@ impl Controller {
 
     /// What a probe needs to know. It asks nobody.
     pub fn health(&self) -> HealthReport {
-        HealthReport::of(self.engine().health())
+        let health = HealthReport::of(self.engine().health());
+        match self.engine().check_running() {
+            Ok(()) => health,
+            Err(stopped) => HealthReport { unfit: Some(stopped.to_string()), leader: None, ..health },
+        }
     }
 
     /// All that `zk2kraft status` shows of this controller. Cancelling it changes nothing.

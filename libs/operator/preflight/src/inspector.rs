@@ -7,7 +7,7 @@ use control_protocol::roll::{FindingSummary, ReplicaSync};
 use controller_engine::cluster_check::{self, CheckedCluster, ClusterReader, read_migration_traces};
 use controller_engine::inspect_cluster;
 use deployment::setup::MigrationSetup;
-use diagnostics::{AcceptedFindings, Code, Failure};
+use diagnostics::{AcceptedFindings, Code, Failure, Severity};
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
 use restart_control::roll::list_lagging_brokers;
@@ -97,6 +97,9 @@ impl ClusterInspector for FileInspector {
     async fn check(&self) -> Result<CheckOutcome, Failure> {
         let reader = ClusterReader::of_file(&self.config)?;
         let CheckedCluster { findings, cluster } = reader.check(&self.accepted).await?;
+        // A program gets only the failure, and not the lines above it.
+        let blockers = Vec::from_iter(findings.iter().filter(|finding| finding.severity == Severity::Blocker).cloned());
+        checks::refuse(&blockers, "this cluster can't be migrated yet")?;
         let zookeeper = reader.zookeeper;
         Ok(describe_outcome(&CheckResults { zookeeper, cluster, findings, changes: Vec::new(), deferred: [].into() }))
     }

@@ -149,11 +149,21 @@ mod tests {
         let door = Arc::new(RwLock::new(()));
         let closed = door.write();
         let question: Arc<[()]> = [()].into();
+        let entered = tokio::sync::watch::Sender::new(0);
         let stuck = (0..THREADS_MAX).map(|_| {
             let door = Arc::clone(&door);
-            threads.ask_each(SHORT, &question, move |()| drop(door.read()))
+            let entered = entered.clone();
+            threads.ask_each(PATIENCE, &question, move |()| {
+                entered.send_modify(|count| *count += 1);
+                drop(door.read());
+            })
         });
-        assert_eq!(join_all(stuck).await, vec![[Err(HookFailure::TimedOut(SHORT))]; THREADS_MAX]);
+        // A request must not give up before its thread runs, because its hook would then not be called.
+        let mut count = entered.subscribe();
+        tokio::select! {
+            answers = join_all(stuck) => panic!("the hooks are not stuck: {answers:?}"),
+            _ = count.wait_for(|count| *count == THREADS_MAX) => {}
+        }
         assert_eq!(threads.ask_each(SHORT, &question, |()| 7).await, [Err(HookFailure::AllStuck)]);
         drop(closed);
         assert_eq!(threads.ask_each(PATIENCE, &question, |()| 7).await, [Ok(7)]);

@@ -59,11 +59,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Gives partition 0 to the brokers with the lowest ids, and each further partition to the next ones in turn.
 fn place_in_turn(topic: &PlacementRequest, brokers: &[UsableBroker]) -> Result<Vec<Vec<NodeId>>, Veto> {
-    let ring = brokers.iter().map(UsableBroker::id).cycle();
-    let partitions = (topic.first_partition()..).take(topic.partitions());
-    Ok(partitions
-        .map(|partition| ring.clone().skip(partition % brokers.len()).take(topic.replicas()).collect())
-        .collect())
+    let mut placement = Vec::new();
+    for partition in (topic.first_partition()..).take(topic.partitions()) {
+        let mut ring = brokers.to_vec();
+        ring.rotate_left(partition % brokers.len());
+        // A fenced broker comes last, because a partition needs a leader.
+        ring.sort_by_key(UsableBroker::is_fenced);
+        placement.push(ring.iter().take(topic.replicas()).map(UsableBroker::id).collect());
+    }
+    Ok(placement)
 }
 
 /// An operator holds a stage back by creating a file.

@@ -18,8 +18,9 @@ use super::ports::{OwnController, ProgramBrokers, ProgramConsole};
 use super::{BrokerChange, Brokers, Confirmation, Step};
 use crate::Stage;
 
-/// How long a run waits for an obstacle to go, before the program is told of it.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a run waits for an obstacle to go, before the program is told of it. It must be more than the 90 s for which a roll leaves a
+/// broker alone that may be starting.
+const PATIENCE: Duration = Duration::from_secs(100);
 
 /// All that a run needs. It has no handle, so that it never keeps a controller alive.
 pub(super) struct StageRun {

@@ -15,7 +15,7 @@ use crate::{Failure, NodeId, Stage};
 /// How the library sees the brokers. It only reads: every change is a [`Step`].
 ///
 /// Paths are those on the broker's machine or in its pod. Return [`io::ErrorKind::NotFound`] only if you have seen that something does
-/// not exist, and never for a broker that you can't reach.
+/// not exist, and never for a broker that you can't reach. A call that takes minutes counts as failed.
 #[async_trait]
 pub trait Brokers: Send + Sync + 'static {
     /// The `server.properties` that the broker starts with. It must have all of the broker's settings.
@@ -31,7 +31,8 @@ pub trait Brokers: Send + Sync + 'static {
     async fn is_running(&self, broker: NodeId) -> io::Result<bool>;
 }
 
-/// What the program has to do before it asks for the next step. A step that was not done, or only in part, comes again.
+/// What the program has to do before it asks for the next step. A step that was not done, or only in part, comes again. If a broker has its
+/// new files but was not restarted, that takes three minutes, because at first it looks like a restart.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Step {
@@ -119,6 +120,7 @@ impl BrokerChange {
     }
 
     /// Changes the files on this machine, for a program that runs there as the broker's user. It blocks until they are on disk.
+    /// Each file that it writes gets the mode 600. A symbolic link stays, and its target is replaced.
     ///
     /// # Errors
     /// A file can't be written, or belongs to another user, who could not read the new one.
@@ -138,7 +140,7 @@ impl BrokerChange {
 }
 
 fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let path = std::path::absolute(path)?;
+    let path = if path.try_exists()? { path.canonicalize() } else { std::path::absolute(path) }?;
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     let mut new = tempfile::NamedTempFile::new_in(folder)?;
@@ -167,5 +169,23 @@ impl FileChange {
     /// it may contain passwords. `None` means that the folder is to be removed with all that is in it, if it exists.
     pub fn content(&self) -> Option<&[u8]> {
         self.0.content.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn a_link_stays_and_its_target_is_replaced_with_a_private_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = folder.path().join("target");
+        let link = folder.path().join("link");
+        fs::write(&target, "old").unwrap();
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+        replace(&link, b"new").unwrap();
+        assert!(link.is_symlink());
+        assert_eq!(fs::read(&target).unwrap(), b"new");
+        assert_eq!(target.metadata().unwrap().mode() & 0o777, 0o600);
     }
 }

@@ -55,6 +55,7 @@ async fn the_shutdown_ends_the_controller_and_its_metrics_and_later_calls_give_u
 
     drop(shut_down);
     assert_eq!(timeout(PATIENCE, controller.wait_for_end()).await.unwrap().unwrap(), ControllerEnd::Stopped);
+    assert!(controller.health().unfit.is_some());
     let failure = controller.finalize(&AcceptedFindings::default()).await.unwrap_err();
     assert_eq!((failure.code().as_str(), failure.recovery()), ("CONTROLLER_STOPPED", Recovery::GiveUp));
 }

@@ -54,6 +54,7 @@ pub struct RunOptions {
     pub overrule_zk_governed: bool,
     /// When overruling, go on even if a partition may have had two leaders, of which one then loses messages.
     pub accepts_loss: bool,
+    /// What stands between the controller and its ports, for tests.
     pub interceptor: Option<Arc<dyn PortInterceptor>>,
     /// Opens the sessions with ZooKeeper in place of the client that the file describes, for tests.
     pub connector: Option<Arc<dyn ZkConnector>>,

@@ -32,7 +32,7 @@ fn refuse<T>() -> Result<T, Failure> {
 #[async_trait(?Send)]
 impl<T: EmbeddedControllers> ControllerServers for T {
     fn list_controllers(&self) -> Vec<(NodeId, String)> {
-        self.list_members().into_iter().map(|id| (id, format!("controller {id}"))).collect()
+        self.list_members().into_iter().map(|id| (id, id.to_string())).collect()
     }
 
     fn name_log_command(&self, _: NodeId) -> Option<String> {

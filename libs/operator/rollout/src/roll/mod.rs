@@ -27,6 +27,7 @@ use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use self::wait_reason::WaitReason;
+pub(crate) use self::watch::SESSION_ENDS_WITHIN;
 use self::watch::{ClusterView, RollWatch};
 use crate::Rollout;
 use crate::waits::WaitTracker;

@@ -30,7 +30,7 @@ const MACHINE_INTERVAL: Duration = Duration::from_secs(5);
 const LAUNCH_TIMEOUT: Duration = Duration::from_secs(60);
 /// If a broker is in `/brokers/ids` this long after its launch, the znode belongs to its new process. By default
 /// ZooKeeper ends the old process's session after at most 40 s.
-const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(90);
+pub(crate) const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(90);
 /// How many polls in a row must find no obstacle. One is not enough, because a broker that was killed stays in the ISRs
 /// in ZooKeeper until the controller has reacted to the end of its session.
 const CALM_POLLS_REQUIRED: u32 = 3;

@@ -11,6 +11,7 @@ use control_protocol::{BrokerModes, RegisteredMode};
 use diagnostics::{AdvisedAct, Code, Failure, counted};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
+use tokio::time::{Instant, sleep};
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};
@@ -18,7 +19,8 @@ use crate::context::for_each_broker;
 use crate::port::BrokerState;
 use crate::port::timed::{QUERY, WORK};
 use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, MemberMode, list_needs};
-use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
+use crate::roll::{BrokerRoll, RollAuthority, RollGoal, SESSION_ENDS_WITHIN};
+use crate::waits::POLL_INTERVAL;
 use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
 use crate::{ClusterSurvey, Rollout};
 
@@ -47,13 +49,7 @@ impl MigrationStage for BrokersStage {
     }
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
-        let mut blockers = survey.roll().map(RollReport::list_obstacles).unwrap_or_default();
-        blockers.retain(|obstacle| matches!(obstacle, RollObstacle::StartBlocked(_)));
-        if !blockers.is_empty() {
-            return Err(Failure::blocked("no broker can be restarted into KRaft mode yet")
-                .whys(blockers.iter().map(ToString::to_string))
-                .next("fix that, then run the same command again"));
-        }
+        refuse_start_blockers(survey)?;
 
         rollout.judge_surveyed_restart(survey).await?;
         let members = list_members(survey);
@@ -70,6 +66,11 @@ impl MigrationStage for BrokersStage {
     /// this run ends after its restart, and the next run asks before it goes on.
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
         return_unused_permit(rollout, survey).await?;
+        // A program sees nothing while a run waits. A broker that is away may still have to be started.
+        let is_any_away = survey.roll().is_some_and(|roll| !roll.list(RollPlace::is_away).is_empty());
+        if rollout.route.has_embedded_controllers && !is_any_away {
+            refuse_start_blockers(survey)?;
+        }
         let mut roll = BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers);
         let is_limited = !rollout.options.restarts.among.is_empty();
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
@@ -208,6 +209,33 @@ impl Rollout<'_> {
     }
 }
 
+fn refuse_start_blockers(survey: &ClusterSurvey) -> Result<(), Failure> {
+    let mut blockers = survey.roll().map(RollReport::list_obstacles).unwrap_or_default();
+    blockers.retain(|obstacle| matches!(obstacle, RollObstacle::StartBlocked(_)));
+    if blockers.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::blocked("no broker can be restarted into KRaft mode yet")
+        .whys(blockers.iter().map(ToString::to_string))
+        .with_codes(blockers.iter().flat_map(RollObstacle::list_codes))
+        .next("fix that, then run the same command again"))
+}
+
+/// Whether a program has given a broker its new files, but has not restarted it. That looks like a restart until the session of a
+/// killed process would have ended, so this waits as long.
+async fn is_restart_half_done(rollout: &Rollout<'_>, id: NodeId) -> Result<bool, Failure> {
+    let deadline = Instant::now() + SESSION_ENDS_WITHIN;
+    while Instant::now() < deadline {
+        let is_on_zookeeper =
+            rollout.assess_roll(&RollQuestion::default()).await?.place_of(id) == RollPlace::OnZooKeeper;
+        if !is_on_zookeeper || !rollout.read_broker(id).await?.is_running {
+            return Ok(false);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(true)
+}
+
 /// Gives back the permit of an earlier run, if the operator has not taken the steps that it printed. The controllers
 /// don't judge the clients while a permit is open, so this run could not check the cluster again.
 async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
@@ -218,7 +246,14 @@ async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> 
         let runs_as_before = matches!(survey.brokers.get(id), Some(Ok(state)) if state.runs_with_old_file());
         runs_as_before && report.place_of(*id) == RollPlace::OnZooKeeper
     };
-    if !permitted.iter().any(is_untouched) {
+    let mut is_unused = permitted.iter().any(is_untouched);
+    if !is_unused
+        && rollout.route.has_embedded_controllers
+        && let Some(id) = permitted.first()
+    {
+        is_unused = is_restart_half_done(rollout, *id).await?;
+    }
+    if !is_unused {
         return Ok(());
     }
     rollout.leader.call("the return of the permit", QUERY, |port| port.return_permits(&holder)).await

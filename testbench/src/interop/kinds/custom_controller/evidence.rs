@@ -26,7 +26,14 @@ pub(super) async fn check_placement(cluster: &TestCluster<'_>, created: &BTreeSe
     let mut partitions = cluster.client.read_metadata(cluster.pick_broker()?).await?.partitions;
     partitions.retain(|partition| created.contains(&partition.topic));
     let count = partitions.len();
-    partitions.retain(|partition| partition.replicas != [0, 1, 2].map(|step| (partition.partition + step) % 3));
+    // The placer puts a broker last while it restarts.
+    let place = |partition: i32, fenced: Option<i32>| {
+        let mut ring = [0, 1, 2].map(|step| (partition + step) % 3);
+        ring.sort_by_key(|broker| Some(*broker) == fenced);
+        ring
+    };
+    let choices = [None, Some(0), Some(1), Some(2)];
+    partitions.retain(|found| !choices.iter().any(|fenced| found.replicas == place(found.partition, *fenced)));
     let seen = format!("{count} partitions, of which these differ: {partitions:?}");
     cluster.run.check("every partition is where the placer has put it", count > 0 && partitions.is_empty(), seen);
     Ok(())

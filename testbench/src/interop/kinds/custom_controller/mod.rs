@@ -68,7 +68,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-/// The same program goes back after the first broker.
+/// The same program repeats a restart that was only half done, and then goes back.
 pub(super) async fn go_back(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = start(run, ClusterSetup::brokers(3).log_dirs(2)).await?;
     let read_files =
@@ -76,6 +76,9 @@ pub(super) async fn go_back(run: &ScenarioRun) -> Result<(), Failure> {
     let files_before = read_files();
 
     let there_and_back = async {
+        run.step("the first stop has no effect, so the broker keeps running with its new files");
+        wait_until("the first broker is to be stopped", async || !cluster.list_requested().is_empty()).await?;
+        cluster.drop_waiting_commands().await?;
         serve_until(&cluster, "a broker is started as Kafka 4", async || !cluster.broker_starts().is_empty()).await?;
         run.step("the operator holds the restarts back, and orders the way back");
         write(&run.folder.join("hold-brokers"), "")?;
