@@ -110,7 +110,7 @@ impl SimMutant {
         match self {
             Self::BumpInsteadOfReclaim => told(
                 "bump-instead-of-reclaim",
-                3,
+                4,
                 "after a new session the marker is only bumped; late multis of the old session pass (our first design)",
                 &["MIG-1", "MIG-3"],
             ),
@@ -122,7 +122,7 @@ impl SimMutant {
             ),
             Self::BlindRetry => told(
                 "blind-retry",
-                57,
+                38,
                 "no version is expected of the marker, and a multi whose answer was lost is sent again (Kafka: \
                  retryMigrationRequestsUntilConnected)",
                 &["MIG-3", "MIG-4", "MIG-7", "MIG-10", "MIG-11", "MIG-12"],
@@ -141,13 +141,13 @@ impl SimMutant {
             ),
             Self::ClaimUnconditional => told(
                 "claim-unconditional",
-                57,
+                13,
                 "the claim sets its nodes at whatever version they have, as a plain set-data would",
                 &["MIG-1", "MIG-3", "MIG-7", "MIG-8", "MIG-10"],
             ),
             Self::NoEpochCheck => told(
                 "no-epoch-check",
-                16,
+                31,
                 "multis do not check /controller_epoch: only the marker's version keeps late ones out",
                 &["MIG-1", "MIG-8"],
             ),
@@ -159,7 +159,7 @@ impl SimMutant {
             ),
             Self::StaleMarkerAtClaim => told(
                 "stale-marker-at-claim",
-                81,
+                24,
                 "the marker is read without a barrier and not checked by the claim (KAFKA-16171)",
                 &["MIG-1", "MIG-3", "MIG-4", "MIG-7", "MIG-10", "MIG-11"],
             ),
@@ -177,7 +177,7 @@ impl SimMutant {
             ),
             Self::EpochRefreshedWhenFenced => told(
                 "epoch-refreshed-when-fenced",
-                16,
+                15,
                 "a writer that was deposed reads the new versions and sends its multi again",
                 &["MIG-1", "MIG-8"],
             ),
@@ -189,7 +189,7 @@ impl SimMutant {
             ),
             Self::OwnClaimNotRecognised => told(
                 "own-claim-not-recognised",
-                3,
+                10,
                 "our own /controller is mistaken for that of a newer controller (Kafka, L9)",
                 &["MIG-11"],
             ),
@@ -198,7 +198,7 @@ impl SimMutant {
             }
             Self::MarkerFirst => told(
                 "marker-first",
-                4,
+                3,
                 "the marker names the batch's end with the first of its multis",
                 &["MIG-3", "MIG-10"],
             ),
@@ -216,13 +216,13 @@ impl SimMutant {
             ),
             Self::ProducerIdsOfOthersIgnored => told(
                 "producer-ids-of-others-ignored",
-                8,
+                35,
                 "producer ids that ZooKeeper gave out after the copy had read them do not get into the log (ours, once)",
                 &["MIG-12"],
             ),
             Self::IdsGivenBeforeTheSync => told(
                 "ids-given-before-the-sync",
-                8,
+                35,
                 "producer ids are given out as soon as the copy is done, before the ids that ZooKeeper gave out are known (ours, once)",
                 &["MIG-14"],
             ),
@@ -240,19 +240,19 @@ impl SimMutant {
             ),
             Self::LogCountsAtClaim => told(
                 "log-counts-at-claim",
-                6,
+                1,
                 "a new leader writes the settings of its log into ZooKeeper, whatever brokers have changed there (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
             Self::SyncSetsSettings => told(
                 "sync-sets-settings",
-                24,
+                33,
                 "a full sync overwrites the settings with those in the log (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
             Self::AnsweredByTheLogAlone => told(
                 "answered-by-the-log-alone",
-                1,
+                3,
                 "a client is answered before ZooKeeper has its change (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
@@ -270,7 +270,7 @@ impl SimMutant {
             ),
             Self::TopicsComeAndGoAtOnce => told(
                 "topics-come-and-go-at-once",
-                157,
+                92,
                 "a topic that a broker made and a client deleted is in neither image of a batch, and stays in ZooKeeper (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
