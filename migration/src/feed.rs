@@ -229,7 +229,7 @@ impl CommittedChanges {
         self.image.timestamp()
     }
 
-    /// The changes of the kinds that clients can ask for, whoever has made them. There are none for an election, for
+    /// The changes of the kinds that clients can ask for, from any source. There are none for an election, for
     /// example. The copy from ZooKeeper creates every topic and setting.
     pub fn changes(&self) -> &[Change] {
         &self.changes

@@ -95,7 +95,7 @@ impl Controller {
         self.engine().watch()
     }
 
-    /// What a probe needs to know. It asks nobody.
+    /// What a probe needs to know. It sends no request.
     pub fn health(&self) -> HealthReport {
         let health = HealthReport::of(self.engine().health());
         match self.engine().check_running() {
