@@ -6,9 +6,16 @@ version=0.52.0
 tools=${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/semver-checks
 PATH=$tools/bin:$PATH
 
-if [ "$(cargo-semver-checks --version 2>/dev/null)" != "cargo-semver-checks $version" ]; then
-    # It runs for seconds, so optimizing would not pay. A second call waits for cargo's lock, and then finds everything built.
-    env -u RUSTC_WORKSPACE_WRAPPER CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false nice -n 19 \
-        cargo install cargo-semver-checks --version "$version" --locked --debug --quiet --root "$tools" --target-dir "$tools/build"
+is_installed() { [ "$(cargo-semver-checks --version 2>/dev/null)" = "cargo-semver-checks $version" ]; }
+
+if ! is_installed; then
+    mkdir -p "$tools"
+    (
+        # Cargo's own lock does not do: a second `cargo install` builds again, and finds its program moved away by the first.
+        flock 9
+        # It runs for seconds, so optimizing would not pay.
+        is_installed || env -u RUSTC_WORKSPACE_WRAPPER CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false nice -n 19 \
+            cargo install cargo-semver-checks --version "$version" --locked --debug --quiet --root "$tools" --target-dir "$tools/build"
+    ) 9>"$tools/lock"
 fi
 exec cargo-semver-checks "$@"

@@ -146,7 +146,7 @@ async fn a_cluster_is_checked_from_a_controllers_file_alone() {
     assert_eq!(BTreeSet::from_iter(of_verb.unwrap().findings.iter().map(checks::Finding::format_code)), codes);
 
     let inspector = FileInspector::new(config.clone(), accepted);
-    assert_refused(inspector.check().await.unwrap().summary, "TOPIC_CONFIG_REFUSED:small");
+    assert_refused(inspector.check().await.map(drop), "TOPIC_CONFIG_REFUSED:small");
     repair_segments(&old).await;
     inspector.check().await.unwrap().summary.unwrap();
     let state = inspector.read_zookeeper().await.unwrap();
