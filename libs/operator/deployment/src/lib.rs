@@ -10,6 +10,7 @@
 //! - [`restart`] converts a broker's settings to KRaft mode, and applies the checks before its restart.
 //! - [`installation`] reads what stays on the machines after a migration.
 //! - [`agent`] is the Java agent that a broker in KRaft mode needs beside releases before 3.5.
+//! - [`forwarding`] is the Java agent with which running brokers in ZooKeeper mode keep the controllers from their clients.
 //! - [`zookeeper_probe`] finds out whether ZooKeeper would serve a broker that a rollback is about to stop.
 //! - [`controller_client`] finds the active controller, and sends it requests.
 
@@ -19,6 +20,7 @@ pub mod containers;
 pub mod controller_client;
 pub mod embedded;
 mod file_names;
+pub mod forwarding;
 pub mod hosts;
 pub mod installation;
 pub mod kubernetes;
