@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | to learn the leaders and its replicas' roles | it has accepted the full state, and answered every request since |
 //! | to move leaders away from a failed disk | it has reported no failed log directory, and has no offline replica |
-//! | to send clients to, when they create topics or move partitions | its Metadata responses name this controller |
+//! | for clients that create topics or move partitions | its Metadata responses name the broker itself, and this controller has answered a request that it has forwarded; without the forwarding agent they name this controller |
 //! | to change ISRs | this controller has answered an AlterPartition from it |
 //! | to give ids to new producers | this controller has answered an AllocateProducerIds from it; nothing with protocol 2.8, where it takes them from ZooKeeper |
 //! | for a controlled shutdown | nothing: it finds the controller in the same way as for ISRs |
@@ -69,6 +69,10 @@ impl fmt::Display for PartitionNames {
 pub struct ObservedRequests {
     /// The controller that it names to clients; `None` until it was asked.
     pub reported_controller: Option<NodeId>,
+    /// Whether that is the broker itself, as it is with the forwarding agent.
+    pub names_itself: bool,
+    /// Whether it has forwarded a client's request, and got an answer.
+    pub has_forwarded: bool,
     /// Whether it has asked for an ISR change, and got an answer.
     pub isr: bool,
     /// Whether it has no ISR to change, because there is no other broker that could follow it.
@@ -96,6 +100,8 @@ pub enum MissingEvidence {
     Unanswered(Duration),
     /// It directs its clients to another controller, or, with [`NodeId::NONE`], to none.
     ReportsOtherController(NodeId),
+    /// It directs its clients to itself, but has forwarded no request.
+    Forwarding,
     /// It has not reported which controller it uses.
     ControllerNotReported,
     /// It has not asked for an ISR change.
@@ -131,6 +137,10 @@ impl fmt::Display for MissingEvidence {
             Self::ReportsOtherController(other) => {
                 write!(f, "tells its clients that {other} is the controller (Metadata)")
             }
+            Self::Forwarding => f.write_str(
+                "tells its clients that it is the controller itself (Metadata), but has not forwarded a request to this \
+                 controller (Envelope): check its log for errors that it can't reach or authenticate to the controller",
+            ),
             Self::ControllerNotReported => f.write_str("has not reported which controller it uses (Metadata)"),
             Self::Isr => f.write_str(
                 "has not asked this controller to change an ISR (AlterPartition): check its log for errors that it \
@@ -186,12 +196,23 @@ impl BrokerEvidence {
 }
 
 impl ObservedRequests {
+    /// Whether it has the forwarding agent, so that its clients see no controller.
+    pub fn is_forwarding(self) -> bool {
+        self.names_itself && self.has_forwarded
+    }
+
+    /// Whether it sends its clients to the relay of this controller.
+    pub fn is_relayed(self, controller_id: NodeId) -> bool {
+        self.reported_controller == Some(controller_id)
+    }
+
     fn missing_evidence(self, controller_id: NodeId) -> Vec<MissingEvidence> {
         let mut missing = Vec::new();
         match self.reported_controller {
             None => missing.push(MissingEvidence::ControllerNotReported),
-            Some(named) if named != controller_id => missing.push(MissingEvidence::ReportsOtherController(named)),
-            Some(_) => {}
+            Some(_) if self.is_forwarding() || self.is_relayed(controller_id) => {}
+            Some(_) if self.names_itself => missing.push(MissingEvidence::Forwarding),
+            Some(named) => missing.push(MissingEvidence::ReportsOtherController(named)),
         }
         // It is not prompted for an ISR before it has asked for producer ids.
         if !self.producer_ids {
@@ -233,6 +254,7 @@ mod tests {
             of(DeliveryState { unanswered, ..taken.clone() }, Some(acts))
         };
         let shown = |acts| of(taken.clone(), Some(acts));
+        let with_agent = ObservedRequests { reported_controller: Some(NodeId(1)), names_itself: true, ..acts };
         let refused = vec!["INCONSISTENT_TOPIC_ID".to_owned()];
         for (what, evidence, lacks) in [
             ("everything", shown(acts), vec![]),
@@ -262,6 +284,13 @@ mod tests {
             (
                 "another controller",
                 shown(ObservedRequests { reported_controller: Some(NodeId(2)), ..acts }),
+                vec![MissingEvidence::ReportsOtherController(NodeId(2))],
+            ),
+            ("it forwards", shown(ObservedRequests { has_forwarded: true, ..with_agent }), vec![]),
+            ("it only names itself", shown(with_agent), vec![MissingEvidence::Forwarding]),
+            (
+                "it has forwarded, but names another",
+                shown(ObservedRequests { reported_controller: Some(NodeId(2)), has_forwarded: true, ..acts }),
                 vec![MissingEvidence::ReportsOtherController(NodeId(2))],
             ),
             (

@@ -12,8 +12,19 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, LISTED_CONTROLLER_EPOCH, ListenerEndpoint, MetadataImage};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
 
+/// How the clients of brokers without migration settings reach the controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientRoute {
+    /// Some of those brokers have the forwarding agent, and don't list the controller.
+    Forwarded,
+    /// All of them list it.
+    Relayed,
+    /// Not all have been asked, for example because the leader is new. The list stays as it is.
+    Unknown,
+}
+
 /// The records that bring the log's list of controllers up to date. Controller `active` is listed while the cluster has
-/// brokers of both kinds, and any other controller is removed. `relays` has the addresses of `active` by the name of
+/// brokers of both kinds and clients are relayed. Any other controller is removed. `relays` has the addresses of `active` by the name of
 /// the brokers' listener; it is empty if the controller has no relay listeners.
 ///
 /// The controller is listed only at those listeners. At the others, brokers in ZooKeeper mode give a broker's address
@@ -23,9 +34,15 @@ pub fn list_controller(
     image: &MetadataImage,
     active: NodeId,
     relays: &BTreeMap<String, ListenerEndpoint>,
+    route: ClientRoute,
 ) -> Vec<MetadataRecord> {
+    let is_relayed = match route {
+        ClientRoute::Forwarded => false,
+        ClientRoute::Relayed => true,
+        ClientRoute::Unknown => image.cluster().listed_controllers().next().is_some(),
+    };
     let mut wanted = None;
-    if !relays.is_empty() && has_brokers_of_both_kinds(image) {
+    if is_relayed && !relays.is_empty() && has_brokers_of_both_kinds(image) {
         let mut listing = BrokerRegistration::from(&RegisterBrokerRecord::default());
         listing.epoch = LISTED_CONTROLLER_EPOCH;
         listing.endpoints.clone_from(relays);
@@ -79,7 +96,7 @@ mod tests {
 
     fn with_first_listed() -> MetadataImage {
         let half_way = image(ZkMigrationState::Migration, [old(false).into(), broker(2).into()]);
-        then(&half_way, &list_controller(&half_way, FIRST, &relays()))
+        then(&half_way, &list_controller(&half_way, FIRST, &relays(), ClientRoute::Relayed))
     }
 
     #[test]
@@ -98,11 +115,26 @@ mod tests {
         for (what, event, relays, is_listed) in rows {
             let before = then(&with_first_listed(), &[event]);
             for active in [FIRST, SUCCESSOR] {
-                let after = then(&before, &list_controller(&before, active, &relays));
+                let after = then(&before, &list_controller(&before, active, &relays, ClientRoute::Relayed));
                 let listed: Vec<_> = after.cluster().listed_controllers().map(|(id, _)| id).collect();
                 assert_eq!(listed, Vec::from_iter(is_listed.then_some(active)), "{what}");
-                assert_eq!(list_controller(&after, active, &relays), [], "{what}");
+                assert_eq!(list_controller(&after, active, &relays, ClientRoute::Relayed), [], "{what}");
             }
+        }
+    }
+
+    #[test]
+    fn no_controller_is_listed_while_brokers_forward_and_a_new_leader_waits_until_it_knows() {
+        let unlisted = image(ZkMigrationState::Migration, [old(false).into(), broker(2).into()]);
+        for (before, route, is_listed) in [
+            (with_first_listed(), ClientRoute::Forwarded, false),
+            (with_first_listed(), ClientRoute::Unknown, true),
+            (unlisted.clone(), ClientRoute::Forwarded, false),
+            (unlisted, ClientRoute::Unknown, false),
+        ] {
+            let after = then(&before, &list_controller(&before, SUCCESSOR, &relays(), route));
+            let listed = Vec::from_iter(after.cluster().listed_controllers().map(|(id, _)| id));
+            assert_eq!(listed, Vec::from_iter(is_listed.then_some(SUCCESSOR)), "{route:?}");
         }
     }
 

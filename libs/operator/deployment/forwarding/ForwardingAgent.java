@@ -3,7 +3,6 @@ package zk2kraft;
 import java.io.InputStream;
 import java.lang.instrument.Instrumentation;
 import java.nio.file.Files;
-import java.nio.file.Path;
 import java.nio.file.Paths;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -20,7 +19,7 @@ public final class ForwardingAgent {
     /** Apache Kafka's releases with ZooKeeper mode and with envelopes. A vendor's build has a suffix. */
     private static final String KNOWN_RELEASES = "(2\\.8|3\\.[0-9])\\.[0-9]+";
 
-    /** Null while Kafka's classes are unchanged. */
+    /** Null until Kafka's classes have been verified. That is done once, because the jar is deleted after each order. */
     private static KafkaPatch patch;
 
     /** Verifies Kafka's classes in a process of its own, without touching the broker. */
@@ -40,21 +39,18 @@ public final class ForwardingAgent {
         } catch (Exception | LinkageError | InternalError failure) {
             answer = Collections.singletonList(describe(failure));
         }
-        Path file = Paths.get(folder, "answer");
-        Files.write(file, answer);
+        Files.write(Paths.get(folder, "answer"), answer);
     }
 
     /** A key that the order lacks leaves that part of the agent as it is. An empty value switches it off. */
     private static void obey(Properties order, Instrumentation jvm, List<String> answer) throws Exception {
         String controllers = order.getProperty("controllers");
         String census = order.getProperty("census");
-        if (patch == null) {
-            if (isOff(controllers) && isOff(census)) {
-                return;
-            }
-            KafkaPatch verified = verify();
-            verified.apply(jvm);
-            patch = verified;
+        if (!isOff(controllers) || !isOff(census)) {
+            patch = patch == null ? verify() : patch;
+            patch.apply(jvm);
+        } else if (patch == null) {
+            return;
         }
 
         if (controllers != null) {
@@ -65,7 +61,6 @@ public final class ForwardingAgent {
         }
         if (!Forwarder.isOn() && !ClientCensus.isOn()) {
             patch.revert();
-            patch = null;
         }
     }
 

@@ -22,6 +22,8 @@ final class KafkaPatch implements ClassFileTransformer {
     private static final List<String> CHANGED = Arrays.asList(APIS, METADATA, CLUSTER);
 
     private final Set<String> transformed = new HashSet<>();
+
+    /** Null while Kafka's classes are unchanged. */
     private Instrumentation jvm;
 
     private static void change(CtClass type) throws Exception {
@@ -86,7 +88,11 @@ final class KafkaPatch implements ClassFileTransformer {
 
     /** Changes all three classes, or none. */
     void apply(Instrumentation instrumentation) throws Exception {
+        if (jvm != null) {
+            return;
+        }
         jvm = instrumentation;
+        transformed.clear();
         jvm.addTransformer(this, true);
         boolean isComplete = false;
         try {
@@ -104,8 +110,11 @@ final class KafkaPatch implements ClassFileTransformer {
 
     /** Gives the three classes their former code back. */
     void revert() throws Exception {
-        jvm.removeTransformer(this);
-        retransform();
+        if (jvm != null) {
+            jvm.removeTransformer(this);
+            retransform();
+            jvm = null;
+        }
     }
 
     private void retransform() throws Exception {

@@ -121,6 +121,10 @@ pub struct StatusReport {
     /// How each live broker in ZooKeeper mode is served, as measured; `None` unless this controller leads and
     /// everything is copied.
     pub served: Option<Vec<ServedReport>>,
+    /// The running brokers in ZooKeeper mode that send their clients to this controller, because they lack the
+    /// forwarding agent. Only the leader knows them.
+    #[serde(default)]
+    pub relayed_brokers: BTreeSet<i32>,
     /// Brokers that are not ready for the migration, or that have warnings.
     pub unready: Vec<UnreadyReport>,
     /// Whether `reason` says no more than `unready` does.

@@ -9,18 +9,22 @@
 //! reaches this controller, it is *prompted*: made to ask for an ISR change ([`decisions::trigger_alter_partition`]).
 //! That happens only once after each start. A broker with protocol 2.8 never asks for producer ids, so it is prompted
 //! with an empty topic, and no existing ISR is touched. Brokers that the operator has left out are not asked anything.
+//!
+//! A broker with the forwarding agent names itself as the controller, and is given one request to forward. A broker
+//! without it is asked again now and then, because the agent can be attached at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::watched_czxid;
+use decisions::controller_listing::ClientRoute;
 use decisions::elections::ClusterFitness;
 use decisions::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, plan_isr_prompts};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_config::ProtocolVersion;
-use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
+use kafka_protocol::messages::{InitProducerIdRequest, ListPartitionReassignmentsRequest, MetadataRequest};
 use kafka_wire::client::BrokerConnection;
 use kafka_wire::client::keys::PROTOCOL_VERSION;
 use kafka_wire::convert::node;
@@ -41,6 +45,9 @@ use crate::write::MetadataWriter;
 
 /// How often to check which brokers have not asked yet.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a broker without the forwarding agent is asked whether it has got it.
+const AGENT_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a write waits while ZooKeeper is too far behind the log. After that, the next check tries again.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -74,17 +81,32 @@ struct RunEvidence {
     /// The `min.insync.replicas` that it reports for itself; `None` if none of its partitions may be used for a prompt.
     min_in_sync: Option<usize>,
     is_prompted: bool,
+    /// When it was last asked which controller it names.
+    asked_at: Option<Instant>,
 }
 
 impl RunEvidence {
     /// The entry for this run of broker `id`. An entry from an earlier run is reset.
     fn evidence_of(all: &mut BTreeMap<NodeId, Self>, id: NodeId, epoch: BrokerEpoch) -> &mut Self {
-        let no_evidence = Self { epoch, requests: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
+        let no_evidence = Self {
+            epoch,
+            requests: ObservedRequests::default(),
+            min_in_sync: None,
+            is_prompted: false,
+            asked_at: None,
+        };
         let evidence = all.entry(id).or_insert(no_evidence);
         if evidence.epoch != epoch {
             *evidence = no_evidence;
         }
         evidence
+    }
+
+    /// Whether it is to be asked which controller it names, and made to send what it has not sent yet.
+    fn is_due_for_query(&self, controller_id: NodeId, now: Instant) -> bool {
+        let is_recent = self.asked_at.is_some_and(|time| now < time + AGENT_CHECK_INTERVAL);
+        let is_route_known = self.requests.is_forwarding() || (self.requests.is_relayed(controller_id) && is_recent);
+        !is_route_known || !self.requests.producer_ids
     }
 
     /// Whether the broker reaches this controller, has not asked it to change an ISR, and was not prompted yet.
@@ -99,6 +121,7 @@ impl RunEvidence {
 pub(super) enum RequestKind {
     Isr,
     ProducerIds,
+    Forwarded,
 }
 
 /// Records which requests each broker has sent to this controller.
@@ -117,6 +140,7 @@ impl DiscoveryLog {
         match kind {
             RequestKind::Isr => requests.isr = true,
             RequestKind::ProducerIds => requests.producer_ids = true,
+            RequestKind::Forwarded => requests.has_forwarded = true,
         }
     }
 
@@ -127,6 +151,19 @@ impl DiscoveryLog {
             .filter(|evidence| evidence.epoch == epoch)
             .map(|evidence| evidence.requests)
             .unwrap_or_default()
+    }
+
+    /// How the clients of the running brokers in `image` reach controller `controller_id`.
+    pub(super) fn read_client_route(&self, image: &MetadataImage, controller_id: NodeId) -> ClientRoute {
+        let running = image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker && !broker.fenced);
+        let all = Vec::from_iter(running.map(|(id, broker)| self.read_requests(id, broker.epoch)));
+        if all.iter().any(|requests| requests.names_itself) {
+            ClientRoute::Forwarded
+        } else if !all.is_empty() && all.iter().all(|requests| requests.is_relayed(controller_id)) {
+            ClientRoute::Relayed
+        } else {
+            ClientRoute::Unknown
+        }
     }
 
     /// Applies `change` to the evidence for this run of a broker.
@@ -211,9 +248,8 @@ impl DiscoveryTrigger<'_> {
             self.delete_unneeded_topics().await;
 
             for (id, epoch, endpoint) in brokers {
-                let requests = self.discoveries.read_requests(id, epoch);
-                let has_asked = requests.reported_controller == Some(self.controller_id) && requests.producer_ids;
-                if !has_asked && in_progress.insert(id) {
+                let evidence = *RunEvidence::evidence_of(&mut self.discoveries.all(), id, epoch);
+                if evidence.is_due_for_query(self.controller_id, Instant::now()) && in_progress.insert(id) {
                     attempts.push(self.trigger_producer_id_request(id, epoch, endpoint));
                 }
             }
@@ -317,13 +353,29 @@ impl DiscoveryTrigger<'_> {
         let mut connection = BrokerConnection::open(endpoint, &self.relays.channel, self.controller_id).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
+        let named = node(answer.controller_id);
+        if named == id {
+            // Its answer proves nothing, because a broker that still takes itself for the controller gives one too.
+            connection.ask(&ListPartitionReassignmentsRequest::default().with_topics(Some(Vec::new())), 0).await?;
+        }
+        let note_named = |evidence: &mut RunEvidence| {
+            evidence.requests.reported_controller = Some(named);
+            evidence.requests.names_itself = named == id;
+            evidence.asked_at = Some(Instant::now());
+        };
+        let known = self.discoveries.read_requests(id, epoch);
+        if known.reported_controller.is_some() && known.producer_ids {
+            self.discoveries.note(id, epoch, note_named);
+            return Ok(());
+        }
+
         let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
         let protocol = connection.read_setting(id, PROTOCOL_VERSION).await?;
         // Before protocol 3.0 a broker takes producer ids from ZooKeeper, and never asks the controller for them.
         let takes_ids_from_zookeeper =
             protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
         self.discoveries.note(id, epoch, |evidence| {
-            evidence.requests.reported_controller = Some(node(answer.controller_id));
+            note_named(evidence);
             if takes_ids_from_zookeeper {
                 evidence.requests.producer_ids = true;
             }
@@ -363,6 +415,26 @@ pub(super) async fn delete_topics_of_prompts(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_is_asked_until_it_forwards_and_now_and_then_if_it_has_no_agent() {
+        let own = NodeId(3000);
+        let asked_at = Instant::now();
+        let relayed = ObservedRequests { reported_controller: Some(own), producer_ids: true, ..Default::default() };
+        let named = ObservedRequests { reported_controller: Some(NodeId(1)), names_itself: true, ..relayed };
+        for (what, requests, later, is_due) in [
+            ("just asked", relayed, Duration::ZERO, false),
+            ("asked a while ago", relayed, AGENT_CHECK_INTERVAL, true),
+            ("nothing forwarded", named, Duration::ZERO, true),
+            ("it forwards", ObservedRequests { has_forwarded: true, ..named }, AGENT_CHECK_INTERVAL, false),
+            ("no producer ids", ObservedRequests { producer_ids: false, ..relayed }, Duration::ZERO, true),
+        ] {
+            let epoch = BrokerEpoch(5);
+            let evidence =
+                RunEvidence { epoch, requests, min_in_sync: None, is_prompted: false, asked_at: Some(asked_at) };
+            assert_eq!(evidence.is_due_for_query(own, asked_at + later), is_due, "{what}");
+        }
+    }
 
     #[test]
     fn a_run_of_a_broker_is_prompted_once_and_only_after_it_has_asked_for_producer_ids() {

@@ -250,7 +250,9 @@ impl BrokerService {
     /// dropped.
     async fn keep_listed(&self) {
         let relays = self.options.relay_endpoints.as_ref().map(RelayEndpoints::endpoints).unwrap_or_default();
-        let decide = |image: &_| list_controller(image, self.options.node_id, &relays);
+        let own_id = self.options.node_id;
+        let decide =
+            |image: &_| list_controller(image, own_id, &relays, self.discoveries.read_client_route(image, own_id));
         loop {
             tokio::time::sleep(LISTING_CHECK_INTERVAL).await;
             if !decide(&self.log.image()).is_empty() {
@@ -505,7 +507,18 @@ impl BrokerService {
             Err(error) => error_response(request, error, forwarded.version()),
         };
         self.note_answer(client, request, forwarded.version(), &answer);
+        self.note_forwarding_broker(caller);
         forwarded.wrap_response(&answer)
+    }
+
+    /// The forwarding agent has its broker's id as its client id.
+    fn note_forwarding_broker(&self, caller: &RequestCaller) {
+        if let Ok(id) = caller.client_id.parse().map(NodeId)
+            && let Some(broker) = self.log.image().cluster().broker(id)
+            && broker.is_migrating_zk_broker
+        {
+            self.discoveries.note_request(id, broker.epoch, RequestKind::Forwarded);
+        }
     }
 
     /// Shows an answer to the observer, if it is for a client.

@@ -26,6 +26,7 @@ use super::{RelayListener, ServeOptions};
 pub(super) struct RegisteredBrokers {
     log: Arc<dyn MetadataLog>,
     listener: String,
+    is_between_brokers: bool,
     controller_id: NodeId,
     /// This controller's address at that listener.
     controller_endpoint: ListenerEndpoint,
@@ -49,8 +50,10 @@ impl RegisteredBrokers {
         verified: Option<Arc<VerifiedBrokers>>,
         options: &ServeOptions,
     ) -> Self {
+        let relays = options.relay_endpoints.as_ref();
         Self {
             log,
+            is_between_brokers: relays.is_some_and(|relays| relays.inter_broker_listener == listener),
             listener,
             controller_id: options.node_id,
             controller_endpoint: relay.endpoint.clone(),
@@ -85,6 +88,10 @@ impl RegisteredBrokers {
 impl RelayTargets for RegisteredBrokers {
     fn own_id(&self) -> NodeId {
         self.controller_id
+    }
+
+    fn is_between_brokers(&self) -> bool {
+        self.is_between_brokers
     }
 
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {

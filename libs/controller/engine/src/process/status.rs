@@ -146,6 +146,7 @@ impl Controller {
             on_trial: StoredOrder::is_on_trial(&*self.log),
             waits_for_brokers: self.why_sealed().is_none() && waits_only_for_brokers(&status),
             served: self.served(),
+            relayed_brokers: self.list_relayed_brokers(),
             unready: report_unready_brokers(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
             controllers: report_controllers(&status),
@@ -223,6 +224,12 @@ impl Controller {
         let service = self.service()?;
         let end = self.log.image().position().end_offset;
         Some(report_served_brokers(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
+    }
+
+    fn list_relayed_brokers(&self) -> BTreeSet<i32> {
+        let mut brokers = self.service().and_then(|service| service.evidence()).unwrap_or_default();
+        brokers.retain(|_, broker| broker.observed_requests.is_some_and(|seen| seen.is_relayed(self.data_dir.node_id)));
+        brokers.into_keys().map(|id| id.0).collect()
     }
 
     /// An obstacle for each piece of evidence that a live broker in ZooKeeper mode has not yet given that it works with

@@ -40,6 +40,13 @@ pub struct RequestCaller {
     pub client_id: String,
 }
 
+impl RequestCaller {
+    /// Whether a broker has forwarded its request.
+    pub fn is_forwarded(&self) -> bool {
+        self.address.port() == 0
+    }
+}
+
 /// Answers requests. It is called from many connections at once.
 #[async_trait]
 pub trait RequestHandler: Send + Sync + 'static {

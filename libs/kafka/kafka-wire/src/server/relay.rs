@@ -1,7 +1,7 @@
 //! The relay: a controller's listener that stands in for a broker's.
 //!
-//! Brokers without migration settings, and all of their clients, take the controller for one of the brokers, so they
-//! may send it any request. Requests for a controller, and those about this node (`scope.rs`), are answered here. All
+//! Brokers without migration settings take the controller for one of the brokers. So do their clients, unless those
+//! brokers have the forwarding agent, and they may send it any request. Requests for a controller, and those about this node (`scope.rs`), are answered here. All
 //! others are relayed to a broker byte for byte, and so are its responses, except for the list of brokers
 //! (`listing.rs`).
 //!
@@ -64,6 +64,11 @@ const SESSION_CHECK_MAX: Duration = Duration::from_secs(10);
 pub trait RelayTargets: Send + Sync + 'static {
     /// The id under which clients know this controller.
     fn own_id(&self) -> NodeId;
+
+    /// Whether this is the listener between brokers. As in Kafka, only that one takes envelopes.
+    fn is_between_brokers(&self) -> bool {
+        false
+    }
 
     /// Connects to an unfenced broker without sending anything, because the client authenticates itself.
     ///
@@ -272,7 +277,8 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
 
         // Requests that this controller answers.
         let is_for_own_settings = is_user_known && !may_relay && asks_for_own_settings(&frame, relay_targets);
-        if is_for_own_settings || route_request(&frame, is_user_known) == RequestTarget::Controller {
+        let is_forwarded = audience == Some(RequestAudience::BrokersForClients) && relay_targets.is_between_brokers();
+        if is_for_own_settings || is_forwarded || route_request(&frame, is_user_known) == RequestTarget::Controller {
             let known_caller = is_user_known.then_some(&caller);
             let (response_context, request) = Request::read(frame.clone())
                 .inspect_err(|_| exchange.note_unserved(&frame, known_caller))

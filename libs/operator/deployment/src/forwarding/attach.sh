@@ -113,8 +113,13 @@ order_agent() (
     in_brokers_tmp cat "$folder/answer" 2>/dev/null || echo "its Java has not run the agent: $(echo "$reply" | tr '\n' ' ')"
 )
 
-# Whether the process may have had an agent attached. If not, there is nothing to switch off.
-may_have_agent() { has_socket || grep -qs libinstrument "/proc/$pid/maps"; }
+# Whether the process may have the agent. Java keeps its jar open. If it has not, there is nothing to switch off.
+may_have_agent() (
+    become_owner
+    # Root in a container may lack the right to follow these links.
+    files=$({ ls -l "/proc/$pid/fd" || as_user ls -l "/proc/$pid/fd"; } 2>/dev/null) || true
+    case $files in */zk2kraft.*/forwarding.jar*) ;; *' -> '*) exit 1 ;; esac
+)
 
 # Gives the encoded order $3 to each new process of the broker with the file $1, unless that is for KRaft mode. $2 is the jar. It never ends.
 keep_attached() {

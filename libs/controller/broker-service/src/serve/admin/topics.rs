@@ -150,7 +150,9 @@ impl AdminService {
         let asked = TopicsToDelete::of(request, &image, is_allowed);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
         if !ids.is_empty() {
-            self.writer.wait_until_deletions_allowed(DELETION_WAIT_MAX).await?;
+            // A broker forwards one request at a time, and the proof needs one too. It sends this one again.
+            let limit = if caller.is_forwarded() { Duration::ZERO } else { DELETION_WAIT_MAX };
+            self.writer.wait_until_deletions_allowed(limit).await?;
         }
 
         let knows_throttling_error = version >= 5;

@@ -57,6 +57,7 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
             Request::DescribeConfigs(request) if is_only_about(request, relay_targets.own_id()) => {
                 exchange.serve(&mut caller, pending).await?;
             }
+            Request::Envelope(_) if relay_targets.is_between_brokers() => exchange.serve(&mut caller, pending).await?,
             request if is_controller_api(request.key()) => {
                 refuse_if_brokers_classes_needed(request, &caller.principal, relay_targets)
                     .inspect_err(|_| exchange.note_not_relayed(&bytes, &caller))?;

@@ -32,6 +32,7 @@ impl RequestHandler for Controller {
             Request::AlterPartition(_) => Response::AlterPartition(AlterPartitionResponse::default()),
             Request::CreateTopics(_) => Response::CreateTopics(CreateTopicsResponse::default()),
             Request::IncrementalAlterConfigs(_) => Response::IncrementalAlterConfigs(Default::default()),
+            Request::Envelope(_) => Response::Envelope(Default::default()),
             other => panic!("{}", other.name()),
         }
     }
@@ -50,11 +51,12 @@ struct One {
     port: u16,
     authorizes_by_host: bool,
     has_custom_class: bool,
+    is_between_brokers: bool,
 }
 
 impl One {
     fn at(port: u16) -> Self {
-        Self { port, authorizes_by_host: false, has_custom_class: false }
+        Self { port, authorizes_by_host: false, has_custom_class: false, is_between_brokers: false }
     }
 }
 
@@ -62,6 +64,10 @@ impl One {
 impl RelayTargets for One {
     fn own_id(&self) -> NodeId {
         NodeId(3000)
+    }
+
+    fn is_between_brokers(&self) -> bool {
+        self.is_between_brokers
     }
 
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
@@ -394,6 +400,18 @@ async fn a_broker_checks_a_change_of_the_brokers_configs_unless_it_would_need_th
             Client::of(One { authorizes_by_host, ..One::at(broker(|_| None).await) }, false);
         client.ask(&request, 1).await.unwrap();
         assert_eq!(controller.0.lock().is_empty(), is_relayed, "{resources:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_envelope_is_opened_only_between_brokers_and_after_a_login() {
+    let port = broker(|_| None).await;
+    for (is_between_brokers, needs_login, is_opened) in
+        [(true, false, true), (false, false, false), (true, true, false)]
+    {
+        let (mut client, controller, _relaying) = Client::of(One { is_between_brokers, ..One::at(port) }, needs_login);
+        client.ask(&kafka_protocol::messages::EnvelopeRequest::default(), 0).await;
+        assert_eq!(controller.0.lock().len(), usize::from(is_opened), "{is_between_brokers} {needs_login}");
     }
 }
 
