@@ -1,13 +1,14 @@
 //! What a program is asked to do.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use deployment::embedded::{BrokerEdit, FileEdit};
+use kafka_config::private_file::write_private;
 use parking_lot::Mutex;
 
 use crate::{Failure, NodeId, Stage};
@@ -123,7 +124,7 @@ impl BrokerChange {
     /// Each file that it writes gets the mode 600. A symbolic link stays, and its target is replaced.
     ///
     /// # Errors
-    /// A file can't be written, or belongs to another user, who could not read the new one.
+    /// A file can't be written, is a link without a target, or belongs to another user, who could not read the new one.
     pub fn apply_locally(&self) -> io::Result<()> {
         for file in &self.files {
             let path = file.path();
@@ -143,16 +144,11 @@ fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let path = if path.try_exists()? { path.canonicalize() } else { std::path::absolute(path) }?;
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-    let mut new = tempfile::NamedTempFile::new_in(folder)?;
     let owner = if path.try_exists()? { path.metadata() } else { folder.parent().unwrap_or(folder).metadata() }?.uid();
-    if owner != new.as_file().metadata()?.uid() {
+    if owner != tempfile::tempfile_in(folder)?.metadata()?.uid() {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, format!("it belongs to the user with id {owner}")));
     }
-
-    new.write_all(content)?;
-    new.as_file().sync_all()?;
-    new.persist(&path)?;
-    File::open(folder)?.sync_all()
+    write_private(&path, content)
 }
 
 /// A file to write, or a folder to remove. `Debug` does not show the content.
@@ -187,5 +183,15 @@ mod on_files {
         assert!(link.is_symlink());
         assert_eq!(fs::read(&target).unwrap(), b"new");
         assert_eq!(target.metadata().unwrap().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_link_without_a_target_is_refused_and_stays() {
+        let outer = tempfile::tempdir().unwrap();
+        let link = outer.path().join("config/link");
+        fs::create_dir(outer.path().join("config")).unwrap();
+        std::os::unix::fs::symlink("nowhere", &link).unwrap();
+        assert_eq!(replace(&link, b"new").unwrap_err().kind(), io::ErrorKind::InvalidInput);
+        assert!(link.is_symlink() && !link.exists());
     }
 }
