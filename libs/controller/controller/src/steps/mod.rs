@@ -79,20 +79,22 @@ impl Controller {
                 return self.conclude(self.wait_for_end().await?).await;
             }
 
-            let status = self.engine().read_status().await;
-            let has_no_migration = !status.finalized && status.zookeeper.is_none();
-            if has_no_migration || (status.finalized && driver.stays) {
+            let is_finalized = self.engine().is_finalized();
+            let has_no_migration = !is_finalized && !self.engine().names_zookeeper();
+            if has_no_migration || (is_finalized && driver.stays) {
                 return Ok(Step::Stay);
             }
-            if !status.finalized && config.quorum.relays.is_empty() {
+            if !is_finalized && config.quorum.relays.is_empty() {
                 return Err(Failure::of(refuse_migration_mode()));
             }
 
-            if self.leads() {
+            if self.engine().leads() {
+                let status = self.engine().read_status().await;
                 let run = StageRun {
                     config: config.clone(),
                     accepted: self.list_accepted(),
                     status,
+                    stays: driver.stays,
                     brokers: Arc::clone(brokers),
                     confirmed: Arc::clone(&driver.confirmed),
                 };
@@ -136,12 +138,8 @@ impl Controller {
         self.engine().check_running().is_err() || self.wait_for_end().now_or_never().is_some()
     }
 
-    fn leads(&self) -> bool {
-        self.engine().health().leader == Some(self.0.config.node_id().0)
-    }
-
     async fn wait_until_deposed(&self) {
-        while self.leads() {
+        while self.engine().leads() {
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -27,6 +27,7 @@ pub(super) struct StageRun {
     pub(super) config: ControllerConfig,
     pub(super) accepted: AcceptedFindings,
     pub(super) status: StatusReport,
+    pub(super) stays: bool,
     pub(super) brokers: Arc<dyn Brokers>,
     pub(super) confirmed: Arc<Mutex<Option<Stage>>>,
 }
@@ -79,6 +80,10 @@ impl StageRun {
         }
 
         let Some(due) = rollout.survey().await.stage() else { return Ok(None) };
+        // The finalization of a cancelled call may have ended since this run began.
+        if self.stays && due > StageName::Finalize {
+            return Ok(None);
+        }
         let question = match due {
             StageName::Takeover if !self.status.taking_over => Some(Stage::Takeover),
             StageName::Finalize => Some(Stage::Finalize),

@@ -173,6 +173,21 @@ impl Controller {
         describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
     }
 
+    /// Whether this controller is the leader of the quorum.
+    pub fn leads(&self) -> bool {
+        self.log.quorum().leader == Some(self.data_dir.node_id)
+    }
+
+    /// Whether this controller's log says that the migration is finalized.
+    pub fn is_finalized(&self) -> bool {
+        self.log.image().zk_migration_state() == ZkMigrationState::PostMigration
+    }
+
+    /// Whether this controller's file has a `zookeeper.connect`.
+    pub fn names_zookeeper(&self) -> bool {
+        self.settings.names_zookeeper()
+    }
+
     /// A short health report.
     pub fn health(&self) -> HealthReport {
         let quorum = self.log.quorum();
