@@ -112,15 +112,6 @@ impl From<ControllerConfig> for RunOptions {
 }
 
 impl RunOptions {
-    /// Reads a controller's file. Failures of [`Controller::run`] then name it.
-    ///
-    /// # Errors
-    /// As [`ControllerConfig::read`].
-    pub fn read(file: &Path) -> Result<Self, Failure> {
-        let config = ControllerConfig::read(file).map_err(|error| explain_unusable_file(Some(file), error))?;
-        Ok(Self { file: Some(file.to_owned()), ..config.into() })
-    }
-
     /// Passes the notes of the start, such as the cluster that was found, to `receiver`. By default they are logged with `tracing`.
     #[must_use]
     pub fn with_notes(self, receiver: impl Fn(&str) + Send + Sync + 'static) -> Self {
