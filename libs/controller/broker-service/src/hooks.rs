@@ -10,7 +10,7 @@ use std::time::Duration;
 use metadata_core::hooks::{Placer, Policy};
 
 pub(crate) use self::review::WriteReview;
-use self::threads::HookThreads;
+pub use self::threads::{HookFailure, HookThreads};
 
 /// The default of [`WriteHooks::set_time_limit`]. A broker forwards one request at a time, so those behind it wait too,
 /// and their clients give up after 30 seconds.

@@ -10,24 +10,19 @@
 //! A rollback asks no gate.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, thread};
 
+use broker_service::hooks::HookThreads;
 use checks::{Finding, FindingSubject, refuse};
 use diagnostics::{Code, Failure};
 use futures::future::join_all;
 use metadata_core::id::NodeId;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout;
 
 /// How long a gate may take. An operator waits 30 s for a permit, which has other work to do as well.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
-
-/// How many calls of one gate may be unanswered. A thread can't be stopped, so without a bound a gate that hangs would
-/// cost one for each request.
-const OPEN_CALLS_MAX: usize = 16;
 
 /// A stage that a gate can hold back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -74,29 +69,24 @@ pub type StageGate = Arc<dyn Fn(&GateContext) -> Result<(), String> + Send + Syn
 struct RegisteredGate {
     stage: GatedStage,
     gate: StageGate,
-    open_calls: Arc<Semaphore>,
+    /// Not shared, so that a gate that hangs closes no other.
+    threads: Arc<HookThreads>,
 }
 
 impl RegisteredGate {
     /// Returns the reason if the gate is closed.
     async fn ask(&self, context: GateContext) -> Result<(), String> {
-        let asking = async {
-            let slot = Arc::clone(&self.open_calls).acquire_owned().await.map_err(|error| error.to_string())?;
-            let gate = Arc::clone(&self.gate);
-            let runtime = Handle::current();
-            let (sender, answer) = oneshot::channel();
-            let call = move || {
-                let _slot = slot;
-                let _runtime = runtime.enter();
-                drop(sender.send(gate(&context)));
-            };
-            // Not one of tokio's blocking threads, because a runtime waits for those when it is dropped.
-            let spawned = thread::Builder::new().name("stage-gate".to_owned()).spawn(call);
-            spawned.map_err(|error| format!("it could not be asked: {error}"))?;
-            answer.await.unwrap_or_else(|_| Err("it has panicked".to_owned()))
+        let gate = Arc::clone(&self.gate);
+        let runtime = Handle::current();
+        let call = move |context: &GateContext| {
+            let _runtime = runtime.enter();
+            gate(context)
         };
-        let describe_timeout = |_| Err(format!("it has not answered within {} s", ANSWERED_WITHIN.as_secs()));
-        timeout(ANSWERED_WITHIN, asking).await.unwrap_or_else(describe_timeout)
+        let question: Arc<[GateContext]> = [context].into();
+        for answer in self.threads.ask_each(ANSWERED_WITHIN, &question, call).await {
+            answer.map_err(|failure| format!("it {failure}"))??;
+        }
+        Ok(())
     }
 }
 
@@ -116,7 +106,7 @@ impl StageGates {
     /// Adds a gate. A stage begins only if all of its gates allow it. Only the active controller asks them, so give
     /// every controller of a quorum the same ones.
     pub fn add(&mut self, stage: GatedStage, gate: StageGate) {
-        self.gates.push(RegisteredGate { stage, gate, open_calls: Arc::new(Semaphore::new(OPEN_CALLS_MAX)) });
+        self.gates.push(RegisteredGate { stage, gate, threads: Arc::default() });
     }
 
     pub(crate) fn has_gate(&self, stage: GatedStage) -> bool {
@@ -155,7 +145,6 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use diagnostics::ExitStatus;
-    use tokio::sync::RwLock;
 
     use super::*;
 
@@ -203,26 +192,5 @@ mod tests {
         }
         ask(&gates).await.unwrap();
         release.wait();
-    }
-
-    #[tokio::test]
-    async fn a_gate_that_keeps_hanging_takes_a_bounded_number_of_threads() {
-        let calls = Arc::new(AtomicUsize::new(0));
-        let lock = Arc::new(RwLock::new(()));
-        let gates = with_gate({
-            let calls = Arc::clone(&calls);
-            let lock = Arc::clone(&lock);
-            move |_| {
-                calls.fetch_add(1, Ordering::SeqCst);
-                drop(lock.blocking_read());
-                Ok(())
-            }
-        });
-        let held = lock.write().await;
-        let answers = join_all((0..2 * OPEN_CALLS_MAX).map(|_| ask(&gates))).await;
-        assert!(answers.iter().all(Result::is_err));
-        assert_eq!(calls.load(Ordering::SeqCst), OPEN_CALLS_MAX);
-        drop(held);
-        ask(&gates).await.unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! The threads on which hooks run.
+//! The threads on which hooks and gates run.
 //!
 //! They are not tokio's blocking threads, because the log's reads need those, and a runtime does not shut down while one
 //! of them is stuck.
@@ -16,13 +16,17 @@ const THREADS_MAX: usize = 64;
 
 /// Why a hook has given no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum HookFailure {
+pub enum HookFailure {
+    /// It has panicked.
     #[error("has panicked")]
     Panicked,
+    /// It was called, and took too long.
     #[error("has not answered within {0:?}")]
     TimedOut(Duration),
+    /// No thread became free in time.
     #[error("was not asked, because {THREADS_MAX} earlier calls have not returned")]
     AllStuck,
+    /// The system has refused a new thread.
     #[error("was not asked, because no thread can be started: {0}")]
     NoThread(String),
 }
@@ -50,7 +54,7 @@ impl BusyThread {
 }
 
 /// Threads are started when they are needed, and end once this is dropped and their hooks have returned.
-pub(super) struct HookThreads {
+pub struct HookThreads {
     idle: Mutex<Vec<mpsc::Sender<HookJob>>>,
     permits: Arc<Semaphore>,
 }
@@ -64,7 +68,7 @@ impl Default for HookThreads {
 impl HookThreads {
     /// Calls `ask` for each question in turn, on another thread, and returns the answers in the same order. A panic fails
     /// one question. If the time runs out, all of them fail.
-    pub(super) async fn ask_each<Q: Send + Sync + 'static, A: Send + 'static>(
+    pub async fn ask_each<Q: Send + Sync + 'static, A: Send + 'static>(
         self: &Arc<Self>,
         limit: Duration,
         questions: &Arc<[Q]>,
