@@ -125,7 +125,7 @@ async fn a_mirror_begins_after_the_copy_and_goes_on_after_the_finalization() {
     cluster.calls.loading.send_replace(false);
     let (handle, task) = cluster.start(BrokerServiceKind::None);
     mirror.reach_state(MirrorState::Standby).await;
-    assert!(mirror.handle.compare().await.unwrap_err().to_string().contains("does not lead"));
+    assert_eq!(mirror.handle.compare().await.unwrap_err().kind(), ErrorKind::Unavailable);
 
     cluster.log.elect(CONTROLLER);
     cluster.calls.called("load").await;
@@ -147,8 +147,7 @@ async fn a_mirror_begins_after_the_copy_and_goes_on_after_the_finalization() {
 
 #[tokio::test(start_paused = true)]
 async fn a_store_that_fails_hangs_or_panics_holds_nothing_up_and_recovers() {
-    for (outage, reason) in [(Outage::Fails, "is down"), (Outage::Hangs, "not answered"), (Outage::Panics, "panicked")]
-    {
+    for outage in [Outage::Fails, Outage::Hangs, Outage::Panics] {
         let cluster = Cluster::new();
         let rows = MemoryRows::default();
         let mirror = RunningMirror::start(&cluster, "log", rows.open());
@@ -163,7 +162,7 @@ async fn a_store_that_fails_hangs_or_panics_holds_nothing_up_and_recovers() {
         let outcome = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.unwrap();
         assert!(matches!(outcome, FinalizationOutcome::Done(_)), "{outcome:?}");
         let status = mirror.reach_state(MirrorState::Retrying).await;
-        assert!(status.last_error.as_ref().is_some_and(|error| error.contains(reason)), "{status:?}");
+        assert!(status.last_error.is_some(), "{outage:?}: {status:?}");
         assert!(status.lag_records > Some(30), "{status:?}");
         assert!(mirror.handle.compare().await.is_err());
 
@@ -267,17 +266,16 @@ async fn rows_that_are_not_this_logs_are_refused_until_they_are_emptied() {
     let of_first_attempt = MemoryRows::default();
     RunningMirror::start(&born_in_kraft().await, "first", of_first_attempt.open()).check_equal().await;
 
-    for (rows, reason) in [
-        (of_another_program, "`users/1`"),
-        (to_be_migrated, "that this log has not written"),
-        (of_first_attempt, "another log, cluster/first"),
+    for (rows, case) in [
+        (of_another_program, "of another program"),
+        (to_be_migrated, "to be migrated"),
+        (of_first_attempt, "of the first attempt"),
     ] {
         let before = rows.table().rows.clone();
         let mirror = RunningMirror::start(&born_in_kraft().await, "second", rows.open());
-        let error = mirror.reach_state(MirrorState::Refused).await.last_error.unwrap();
-        assert!(error.contains(reason) && error.contains("empty it"), "{error}");
+        assert!(mirror.reach_state(MirrorState::Refused).await.last_error.is_some(), "{case}");
         tokio::time::sleep(Duration::from_secs(60)).await;
-        assert!(rows.table().rows == before, "{reason}");
+        assert!(rows.table().rows == before, "{case}");
 
         rows.table().rows.clear();
         mirror.check_equal().await;

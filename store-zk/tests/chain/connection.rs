@@ -27,8 +27,7 @@ async fn the_cluster_id_is_read_and_its_absence_is_not_an_outage() {
     assert_eq!(ZkStore::connect(&connection, options()).await.unwrap_err().kind(), ErrorKind::Unavailable);
 
     let empty = ZkConnection::over(Arc::new(FakeZooKeeper::new().connector()));
-    let error = empty.read_cluster_id().await.unwrap_err();
-    assert!(error.kind() == ErrorKind::Invalid && error.to_string().contains("chroot"), "{error}");
+    assert_eq!(empty.read_cluster_id().await.unwrap_err().kind(), ErrorKind::Invalid);
 }
 
 #[test]

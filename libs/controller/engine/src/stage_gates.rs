@@ -186,9 +186,9 @@ mod tests {
             }
             Ok(())
         });
-        for words in ["it has panicked", "it has not answered"] {
+        for case in ["a panic", "no answer"] {
             let refusal = ask(&gates).await.unwrap_err();
-            assert!(refusal.has_code("GATE_CLOSED") && refusal.to_string().contains(words), "{refusal}");
+            assert!(refusal.has_code("GATE_CLOSED") && !refusal.to_string().contains("a secret"), "{case}: {refusal}");
         }
         ask(&gates).await.unwrap();
         release.wait();

@@ -74,7 +74,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(120);
 
-    /// A controller in dual-write with a ZooKeeper in memory. Its policy vetoes the topic `forbidden`.
+    /// A controller in dual-write with a ZooKeeper in memory. Its policy vetoes the topic `forbidden`, if the controller itself asks.
     async fn start(folder: &Path) -> Arc<Controller> {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
         let backup = ZkBackup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
@@ -88,7 +88,9 @@ mod tests {
         let mut options =
             ControllerOptions { unserved_brokers: true, ..ControllerOptions::new(Arc::new(connector), settings) };
         options.hooks.add_policy(Arc::new(|change: &Change, user: &Requester| match change {
-            Change::CreateTopic(topic) if topic.name() == "forbidden" => Err(Veto::new(format!("not for {user}"))),
+            Change::CreateTopic(topic) if topic.name() == "forbidden" && user.is_controller() => {
+                Err(Veto::new(format!("not for {user}")))
+            }
             _ => Ok(()),
         }));
         let controller = Controller::start(options, data_dir).await.unwrap();
@@ -134,8 +136,8 @@ mod tests {
             replication_factor: 1,
             configs: Default::default(),
         };
-        let vetoed = controller.change(&create("forbidden")).await.unwrap_err();
-        assert!(vetoed.to_string().contains("not for the controller"), "{vetoed}");
+        assert!(controller.change(&create("forbidden")).await.is_err());
+        assert_eq!(controller.image().topics().id("forbidden"), None);
         controller.change(&create("allowed")).await.unwrap();
         let mut feed = controller.changes_from(0);
         controller.stop().await.unwrap();
