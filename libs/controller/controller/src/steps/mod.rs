@@ -1,6 +1,7 @@
 //! A migration that a program drives, step by step. Nothing is remembered between two steps but the program's consent: each begins with a
 //! look at the cluster.
 
+mod consent;
 mod ports;
 mod run;
 mod step;
@@ -16,9 +17,11 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
+pub use self::consent::Confirmation;
+use self::consent::Consent;
 use self::run::StageRun;
-pub use self::step::{BrokerChange, Brokers, Confirmation, FileChange, Step};
-use crate::{AcceptedFindings, Controller, ControllerEnd, Failure, RunOptions, Stage};
+pub use self::step::{BrokerChange, Brokers, FileChange, Step};
+use crate::{AcceptedFindings, Controller, ControllerEnd, Failure, RunOptions};
 
 /// The least time between two runs that end with a step, so that a loop which can't do its step does not keep the cluster busy.
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
@@ -31,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct StepDriver {
     brokers: Option<Arc<dyn Brokers>>,
     stays: bool,
-    confirmed: Arc<Mutex<Option<Stage>>>,
+    consent: Consent,
     accepted: Mutex<diagnostics::AcceptedFindings>,
     /// When the last step was returned. A run holds the lock, so that one which was cancelled ends before the next begins.
     last_step: Arc<tokio::sync::Mutex<Option<Instant>>>,
@@ -96,7 +99,7 @@ impl Controller {
                     status,
                     stays: driver.stays,
                     brokers: Arc::clone(brokers),
-                    confirmed: Arc::clone(&driver.confirmed),
+                    consent: driver.consent.clone(),
                 };
                 let step = tokio::select! {
                     biased;
@@ -108,6 +111,7 @@ impl Controller {
                 if let Some(step) = step
                     && (is_undone || !self.is_ending())
                 {
+                    driver.consent.note(&step);
                     return Ok(step);
                 }
             }

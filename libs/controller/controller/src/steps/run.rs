@@ -10,12 +10,12 @@ use deployment::restart::prepare::find_target;
 use diagnostics::{AcceptedFindings, ExitStatus, Failure};
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
-use parking_lot::Mutex;
 use preflight::FileInspector;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts, StageName};
 
+use super::consent::Consent;
 use super::ports::{OwnController, ProgramBrokers, ProgramConsole};
-use super::{BrokerChange, Brokers, Confirmation, Step};
+use super::{BrokerChange, Brokers, Step};
 use crate::Stage;
 
 /// How long a run waits for an obstacle to go, before the program is told of it. It must be more than the 90 s for which a roll leaves a
@@ -29,7 +29,7 @@ pub(super) struct StageRun {
     pub(super) status: StatusReport,
     pub(super) stays: bool,
     pub(super) brokers: Arc<dyn Brokers>,
-    pub(super) confirmed: Arc<Mutex<Option<Stage>>>,
+    pub(super) consent: Consent,
 }
 
 impl StageRun {
@@ -94,11 +94,10 @@ impl StageRun {
             console.lines.borrow_mut().extend(remarks);
         }
         if let Some(stage) = question
-            && *self.confirmed.lock() != Some(stage)
+            && !self.consent.covers(stage)
         {
             rollout.check_next_stage().await?;
-            let confirmed = Arc::clone(&self.confirmed);
-            return Ok(Some(Step::Confirm(Confirmation { stage, notes: console.lines.take(), confirmed })));
+            return Ok(Some(Step::Confirm(self.consent.ask(stage, console.lines.take()))));
         }
         rollout.migrate(due).await.map(|_| None)
     }

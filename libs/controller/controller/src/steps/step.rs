@@ -4,14 +4,13 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use deployment::embedded::{BrokerEdit, FileEdit};
 use kafka_config::private_file::write_private;
-use parking_lot::Mutex;
 
-use crate::{Failure, NodeId, Stage};
+use super::Confirmation;
+use crate::{Failure, NodeId};
 
 /// How the library sees the brokers. It only reads: every change is a [`Step`].
 ///
@@ -47,7 +46,7 @@ pub enum Step {
     Restart(BrokerChange),
     /// Change these files while the brokers keep running.
     Edit(Vec<BrokerChange>),
-    /// Nothing can be done now. The next call tries again after a few seconds.
+    /// Nothing can be done now. The next call tries again after a few seconds. A stage that was confirmed must be confirmed again.
     Blocked(Failure),
     /// This controller has handed over and stopped. Start Kafka's controller with this file at once, because the cluster has no
     /// controller until a majority of them runs. If your program dies first, its next start fails with `DIRECTORY_HANDED_OVER`, and
@@ -59,31 +58,6 @@ pub enum Step {
     RolledBack,
     /// This controller was stopped. Its next start goes on with the migration.
     Stopped,
-}
-
-/// The question before a stage.
-#[derive(Debug)]
-pub struct Confirmation {
-    pub(super) stage: Stage,
-    pub(super) notes: Vec<String>,
-    pub(super) confirmed: Arc<Mutex<Option<Stage>>>,
-}
-
-impl Confirmation {
-    /// [`Stage::Takeover`], or [`Stage::Finalize`], which can't be undone.
-    pub fn stage(&self) -> Stage {
-        self.stage
-    }
-
-    /// What the checks have shown, as lines for a person.
-    pub fn notes(&self) -> &[String] {
-        &self.notes
-    }
-
-    /// Lets the next call of `next_step` begin that stage, after it has repeated the checks. Another leader asks again.
-    pub fn confirm(self) {
-        *self.confirmed.lock() = Some(self.stage);
-    }
 }
 
 /// The new files of one broker, and how to start it.
