@@ -15,13 +15,12 @@ use std::time::Duration;
 use control_protocol::{HandOverOptions, HandOverReport, SILENT_MS, explain_store_error};
 use data_directory::hand_over::{HandOverAssessment, HandOverFacts, assess_hand_over};
 use decisions::ControllerResult;
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Failure, FailureCode, OperatorAction};
 use kafka_config::kraft_mode::KafkaRelease;
 use kafka_config::kraft_mode::in_metadata::list_configs_for_hand_over;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use metadata_core::record::ZkMigrationState;
-use migration::gate::WriteClass;
+use migration::gate::{LogPhase, WriteClass};
 use store_kraft::QuorumSeal;
 
 use super::Controller;
@@ -129,9 +128,13 @@ impl Controller {
         if !blockers.is_empty() {
             let failure = Failure::blocked("Apache Kafka's controllers can't take over yet, and nothing was changed");
             let mut failure = failure.whys(blockers).next("fix these problems, then run the same command again");
-            if image.zk_migration_state() != ZkMigrationState::PostMigration {
-                failure = failure.next_by(OperatorAction::Finalize, "finalize the migration first");
-            }
+            failure = match LogPhase::of(&image) {
+                LogPhase::Empty | LogPhase::PreMigration | LogPhase::Migration => failure
+                    .classify(FailureCode::TooEarly)
+                    .next_by(OperatorAction::Finalize, "finalize the migration first"),
+                LogPhase::None => failure.classify(FailureCode::NoMigration),
+                LogPhase::PostMigration => failure,
+            };
             if let Some(settings) = &self.settings_check
                 && let Some(step) = settings.suggest_skipping_brokers(&self.log.image(), &accepted)
             {

@@ -58,6 +58,8 @@ async fn a_controller_that_has_stayed_hands_over_and_a_drop_leaves_its_directory
     let machine = Machine::new();
     let zookeeper = CountedZooKeeper::new(None);
     let running = machine.run_until_dual_write(&zookeeper).await;
+    let dry_run = HandOverOptions { dry_run: true, ..HandOverOptions::default() };
+    assert_fails_with(running.hand_over("4.0".parse().unwrap(), dry_run).await, FailureCode::TooEarly);
     running.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
     drop(running);
 
@@ -124,7 +126,8 @@ async fn a_new_cluster_keeps_its_id_and_its_changes() {
     assert_eq!(running.image().configs(), &configs);
     assert_fails_with(running.finalize(&Default::default()).await, FailureCode::NoMigration);
     assert_fails_with(running.repair().await, FailureCode::NoMigration);
-    assert!(running.hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await.is_err());
+    let handed_over = running.hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await;
+    assert_fails_with(handed_over, FailureCode::NoMigration);
     assert_eq!(running.stop().await.unwrap().cluster_id, CLUSTER_ID);
 }
 
