@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use control_protocol::roll::{RollObstacle, RollReport};
-use diagnostics::{Acceptance, AcceptedFindings, Code, Failure, NextStep, OperatorAction};
+use diagnostics::{Acceptance, AcceptedFindings, Code, Failure, NextStep, OperatorAction, Recovery};
 use metadata_core::image::MetadataImage;
-use migration::finalization::{FinalizationCheck, FinalizeOptions};
+use migration::finalization::{FinalizationBlocker, FinalizationCheck, FinalizeOptions};
 use parking_lot::Mutex;
 use restart_control::roll::{LedgerKeeper, RestartTracker};
 use store_kraft::QuorumLog;
@@ -34,6 +34,7 @@ pub(crate) struct EndConditions {
     gates: StageGates,
     remedies: Mutex<Vec<NextStep>>,
     codes: Mutex<Vec<String>>,
+    temporary: Mutex<Vec<String>>,
     /// The findings that the finalizing operator accepts. They are kept here because `migration` has only the flag
     /// `despite_brokers`, which covers all brokers at once.
     accepted: Mutex<AcceptedFindings>,
@@ -61,6 +62,7 @@ impl EndConditions {
             standing: options.accepted.clone(),
             remedies: Mutex::default(),
             codes: Mutex::default(),
+            temporary: Mutex::default(),
             accepted: Mutex::default(),
             turn: Default::default(),
         }
@@ -96,6 +98,11 @@ impl EndConditions {
     /// The codes of the most recent objections, which are kept here for the same reason as the remedies.
     pub(crate) fn codes(&self) -> Vec<String> {
         self.codes.lock().clone()
+    }
+
+    /// Whether this is one of the most recent objections, and passes by itself.
+    pub(crate) fn is_temporary(&self, blocker: &FinalizationBlocker) -> bool {
+        matches!(blocker, FinalizationBlocker::Objection(text) if self.temporary.lock().contains(text))
     }
 
     /// Returns the objections that concern the brokers.
@@ -150,6 +157,7 @@ impl FinalizationCheck for EndConditions {
 
         *self.remedies.lock() = found.remedies;
         *self.codes.lock() = found.codes;
+        *self.temporary.lock() = found.temporary;
         found.texts
     }
 }
@@ -160,6 +168,8 @@ struct EndObjections {
     texts: Vec<String>,
     remedies: Vec<NextStep>,
     codes: Vec<String>,
+    /// Those of the texts whose cause passes by itself, as an open permit does.
+    temporary: Vec<String>,
 }
 
 impl EndObjections {
@@ -168,6 +178,9 @@ impl EndObjections {
             self.texts.push(refusal.to_string());
             self.remedies.extend_from_slice(refusal.remedies());
             self.codes.extend(refusal.list_codes());
+            if refusal.recovery() == Recovery::Wait {
+                self.temporary.push(refusal.to_string());
+            }
         }
     }
 }

@@ -207,7 +207,9 @@ impl Controller {
             .whys(blockers.iter().map(ToString::to_string))
             .with_codes(self.end_conditions.codes())
             .next("fix these problems, then run the same command again");
-        let failure = crate::report::refusal::classify_refused_finalization(failure, blockers);
+        let mut others = blockers.to_vec();
+        others.retain(|blocker| !self.end_conditions.is_temporary(blocker));
+        let failure = crate::report::refusal::classify_refused_finalization(failure, &others);
         steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next)
     }
 

@@ -1,9 +1,12 @@
 //! Controllers without ZooKeeper: after the finalization, and of a new cluster.
 
 use control_protocol::HandOverOptions;
+use control_protocol::roll::RollDirection;
+use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::secret::Secret;
 use migration::DriverDecision;
+use restart_control::roll::PermitRequest;
 
 use super::*;
 use crate::change::ConfigTarget;
@@ -68,6 +71,24 @@ async fn a_controller_that_has_stayed_hands_over_and_a_drop_leaves_its_directory
     assert_eq!(patiently(running.wait_for_end()).await, Ok(ControllerEnd::HandedOver));
     drop(running);
     assert_fails_with(Controller::run(machine.serving("")).await, FailureCode::DirectoryHandedOver);
+}
+
+#[tokio::test]
+async fn a_finalization_is_worth_waiting_for_if_a_permit_is_open_but_not_if_a_rollback_has_begun() {
+    let machine = Machine::new();
+    let running = machine.run_until_dual_write(&CountedZooKeeper::new(None)).await;
+    let image = running.image();
+    let accepted: diagnostics::AcceptedFindings = "BROKER_LEFT_BEHIND:*".parse().unwrap();
+
+    let brokers = [NodeId(1)];
+    let permit =
+        PermitRequest { holder: "a test", brokers: &brokers, direction: RollDirection::Forward, valid_for: None };
+    running.ledger.lock().await.update(|ledger| ledger.grant(&permit, false, &image)).await.unwrap();
+    assert_fails_with(running.finalize(&accepted).await, FailureCode::TooEarly);
+
+    running.ledger.lock().await.update(|ledger| ledger.turn(RollDirection::Back, &image)).await.unwrap();
+    assert_fails_with(running.finalize(&accepted).await, FailureCode::Blocked);
+    running.stop().await.unwrap();
 }
 
 #[tokio::test]
