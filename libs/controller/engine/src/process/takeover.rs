@@ -11,6 +11,7 @@ use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
+use migration::gate::LogPhase;
 use migration::{DriverState, MigrationStatus};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -90,14 +91,8 @@ impl Controller {
         let outcome_sender = self.admit_takeover().await?;
         let mut outcome = outcome_sender.subscribe();
 
-        match self.log.image().zk_migration_state() {
-            ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_takeover(&order).await,
-            ZkMigrationState::PostMigration => {
-                return Err(Failure::blocked("there are no brokers to take over: the migration is finalized")
-                    .classify(diagnostics::FailureCode::NoMigration)
-                    .next_by(OperatorAction::ShowStatus, "see how the brokers are"));
-            }
-            _ => {}
+        if self.log.image().zk_migration_state() == ZkMigrationState::Migration && self.is_proved() {
+            return self.answer_repeated_takeover(&order).await;
         }
 
         // The order records the brokers' oldest release.
@@ -162,9 +157,22 @@ impl Controller {
     /// Checks that this controller may be ordered to take over. Returns where the outcome will be published.
     async fn admit_takeover(&self) -> Result<&watch::Sender<Option<TakeoverOutcome>>, Failure> {
         wait_until_active(&*self.log).await?;
+        self.check_has_migration()?;
         let Some(outcome_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
         self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
         Ok(outcome_sender)
+    }
+
+    /// Comes before the check for relays, because adding them to the file would not help then.
+    fn check_has_migration(&self) -> Result<(), Failure> {
+        let reason = match LogPhase::of(&self.log.image()) {
+            LogPhase::Empty | LogPhase::PreMigration | LogPhase::Migration => return Ok(()),
+            LogPhase::None => "this log was not created for a migration",
+            LogPhase::PostMigration => "the migration is finalized",
+        };
+        Err(Failure::blocked(format!("there are no brokers to take over: {reason}"))
+            .classify(diagnostics::FailureCode::NoMigration)
+            .next_by(OperatorAction::ShowStatus, "see how the brokers are"))
     }
 
     /// Waits until the brokers are known, which a controller that has just started has not seen yet.
@@ -201,11 +209,11 @@ impl Controller {
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
     pub async fn check_takeover(&self, without: &BTreeSet<NodeId>) -> Result<TakeoverReport, Failure> {
         wait_until_active(&*self.log).await?;
+        self.check_has_migration()?;
         if self.takeover.is_none() {
             return Err(refuse_needless_takeover(self.rules.serves));
         }
-        let state = self.log.image().zk_migration_state();
-        if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
+        if !self.is_proved() || self.log.image().zk_migration_state() == ZkMigrationState::Migration {
             return Err(Failure::blocked("there is nothing to check: the takeover has already been ordered")
                 .next_by(OperatorAction::ShowStatus, "see how far the migration is"));
         }

@@ -48,6 +48,8 @@ async fn a_finalized_controller_goes_on_and_restarts_without_zookeeper() {
     let running = Controller::run(options).await.unwrap();
     wait_for_decision(&running, DriverDecision::Finalized).await;
     running.change(&set_default("2000")).await.unwrap();
+    assert_fails_with(running.take_over(Default::default()).await, FailureCode::NoMigration);
+    assert_fails_with(running.check_takeover(&Default::default()).await, FailureCode::NoMigration);
     let after = running.read_status().await;
     assert_eq!((&after.cluster_id, after.topics, after.finalized), (&before.cluster_id, before.topics, true));
     assert_eq!((after.zookeeper, running.health().unfit), (None, None));
@@ -147,6 +149,7 @@ async fn a_new_cluster_keeps_its_id_and_its_changes() {
     assert_eq!(running.image().configs(), &configs);
     assert_fails_with(running.finalize(&Default::default()).await, FailureCode::NoMigration);
     assert_fails_with(running.repair().await, FailureCode::NoMigration);
+    assert_fails_with(running.take_over(Default::default()).await, FailureCode::NoMigration);
     let handed_over = running.hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await;
     assert_fails_with(handed_over, FailureCode::NoMigration);
     assert_eq!(running.stop().await.unwrap().cluster_id, CLUSTER_ID);
