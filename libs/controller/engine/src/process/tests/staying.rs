@@ -1,9 +1,12 @@
 //! Controllers without ZooKeeper: after the finalization, and of a new cluster.
 
 use control_protocol::HandOverOptions;
+use control_protocol::roll::RollDirection;
+use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::secret::Secret;
 use migration::DriverDecision;
+use restart_control::roll::PermitRequest;
 
 use super::*;
 use crate::change::ConfigTarget;
@@ -45,6 +48,8 @@ async fn a_finalized_controller_goes_on_and_restarts_without_zookeeper() {
     let running = Controller::run(options).await.unwrap();
     wait_for_decision(&running, DriverDecision::Finalized).await;
     running.change(&set_default("2000")).await.unwrap();
+    assert_fails_with(running.take_over(Default::default()).await, FailureCode::NoMigration);
+    assert_fails_with(running.check_takeover(&Default::default()).await, FailureCode::NoMigration);
     let after = running.read_status().await;
     assert_eq!((&after.cluster_id, after.topics, after.finalized), (&before.cluster_id, before.topics, true));
     assert_eq!((after.zookeeper, running.health().unfit), (None, None));
@@ -58,6 +63,8 @@ async fn a_controller_that_has_stayed_hands_over_and_a_drop_leaves_its_directory
     let machine = Machine::new();
     let zookeeper = CountedZooKeeper::new(None);
     let running = machine.run_until_dual_write(&zookeeper).await;
+    let dry_run = HandOverOptions { dry_run: true, ..HandOverOptions::default() };
+    assert_fails_with(running.hand_over("4.0".parse().unwrap(), dry_run).await, FailureCode::TooEarly);
     running.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
     drop(running);
 
@@ -66,6 +73,24 @@ async fn a_controller_that_has_stayed_hands_over_and_a_drop_leaves_its_directory
     assert_eq!(patiently(running.wait_for_end()).await, Ok(ControllerEnd::HandedOver));
     drop(running);
     assert_fails_with(Controller::run(machine.serving("")).await, FailureCode::DirectoryHandedOver);
+}
+
+#[tokio::test]
+async fn a_finalization_is_worth_waiting_for_if_a_permit_is_open_but_not_if_a_rollback_has_begun() {
+    let machine = Machine::new();
+    let running = machine.run_until_dual_write(&CountedZooKeeper::new(None)).await;
+    let image = running.image();
+    let accepted: diagnostics::AcceptedFindings = "BROKER_LEFT_BEHIND:*".parse().unwrap();
+
+    let brokers = [NodeId(1)];
+    let permit =
+        PermitRequest { holder: "a test", brokers: &brokers, direction: RollDirection::Forward, valid_for: None };
+    running.ledger.lock().await.update(|ledger| ledger.grant(&permit, false, &image)).await.unwrap();
+    assert_fails_with(running.finalize(&accepted).await, FailureCode::TooEarly);
+
+    running.ledger.lock().await.update(|ledger| ledger.turn(RollDirection::Back, &image)).await.unwrap();
+    assert_fails_with(running.finalize(&accepted).await, FailureCode::Blocked);
+    running.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -124,7 +149,9 @@ async fn a_new_cluster_keeps_its_id_and_its_changes() {
     assert_eq!(running.image().configs(), &configs);
     assert_fails_with(running.finalize(&Default::default()).await, FailureCode::NoMigration);
     assert_fails_with(running.repair().await, FailureCode::NoMigration);
-    assert!(running.hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await.is_err());
+    assert_fails_with(running.take_over(Default::default()).await, FailureCode::NoMigration);
+    let handed_over = running.hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await;
+    assert_fails_with(handed_over, FailureCode::NoMigration);
     assert_eq!(running.stop().await.unwrap().cluster_id, CLUSTER_ID);
 }
 
