@@ -8,6 +8,7 @@ use testbed::kafka::{PartitionMetadata, TestedRelease};
 use super::answers::{CONNECTION_DROPPED, TIMED_OUT};
 use super::difference::{ABSENT, AnswerDifference};
 use super::history::{BROKERS, BrokerFault, TwinStage};
+use super::raw_answers::{AUTOMATIC_CREATION, RAW_CLIENT};
 use super::request::TwinRequest;
 
 /// When a difference was found.
@@ -20,6 +21,9 @@ pub(super) struct DifferenceContext<'a> {
     pub(super) partitions: &'a [PartitionMetadata],
     /// Whether the brokers have a principal builder that is not Kafka's.
     pub(super) has_builder: bool,
+    /// Whether a broker in ZooKeeper mode has lost the forwarding agent.
+    pub(super) has_broker_without_agent: bool,
+    pub(super) uses_migration_settings: bool,
     /// The reference's release.
     pub(super) from: TestedRelease,
 }
@@ -28,7 +32,6 @@ pub(super) struct DifferenceContext<'a> {
 #[derive(Clone, Copy)]
 enum DifferencePeriod {
     UntilTheLastRestart,
-    DuringTheRestarts,
     UntilFinalize,
     FromGo,
     WithKafka4,
@@ -42,7 +45,6 @@ impl DifferencePeriod {
         let last_mixed = TwinStage::DualWrite(BROKERS - 1);
         match self {
             Self::UntilTheLastRestart => TwinStage::TAKEN_OVER..=last_mixed,
-            Self::DuringTheRestarts => TwinStage::FIRST_RESTART..=last_mixed,
             Self::UntilFinalize => TwinStage::TAKEN_OVER..=TwinStage::DualWrite(BROKERS),
             Self::FromGo => TwinStage::TAKEN_OVER..=TwinStage::Upgraded,
             Self::WithKafka4 => TwinStage::FIRST_RESTART..=TwinStage::Upgraded,
@@ -55,7 +57,6 @@ impl DifferencePeriod {
     fn in_words(self) -> &'static str {
         match self {
             Self::UntilTheLastRestart => "from the takeover until the last broker's restart",
-            Self::DuringTheRestarts => "from the first broker's restart until the last one's",
             Self::UntilFinalize => "from the takeover until `finalize`",
             Self::FromGo => "from the takeover on, for good",
             Self::WithKafka4 => "on brokers of Kafka 4, for good",
@@ -76,45 +77,15 @@ struct AnnouncedDifference {
 
 const EXPLANATIONS: &[AnnouncedDifference] = &[
     AnnouncedDifference {
-        name: "one more broker in the list",
+        name: "a broker without the forwarding agent",
         period: DifferencePeriod::UntilTheLastRestart,
-        text: "Brokers in ZooKeeper mode list the leading controller as one more broker. It has no partitions. Monitoring that \
-               counts brokers sees one too many.",
-        covers: |difference, _| {
-            difference.question == "cluster: brokers"
-                && difference.migrated.replace(", 3000]", "]") == difference.reference
-        },
-    },
-    AnnouncedDifference {
-        name: "requests that must be repeated",
-        period: DifferencePeriod::DuringTheRestarts,
-        text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`. Repeat it; \
-               Kafka's Java client does that by itself, except for elections. In librdkafka it may fail with `_DESTROY_BROKER`, \
-               and have been carried out all the same, as after a timeout ([how often](../guides/kafka-4.md#admin-clients-half-way)).",
-        covers: |difference, _| {
-            difference.about() == "first answer" && difference.migrated == "NOT_CONTROLLER"
-                || difference.migrated == CONNECTION_DROPPED
-        },
-    },
-    AnnouncedDifference {
-        name: "named users only",
-        period: DifferencePeriod::UntilTheLastRestart,
-        text: "With a principal builder of your own, only the users that you name can create and delete topics, add and move partitions, \
-               elect leaders, and change SCRAM users. Other users get the error for a missing right, and in librdkafka their changes of \
-               configs and ACLs time out ([plug-ins.md](../guides/plug-ins.md)).",
+        text: "Only if a broker in ZooKeeper mode lacks [the agent](../guides/forwarding-agent.md): it lists the leading controller as one more \
+               broker, and [some requests fail](limits.md#without-the-forwarding-agent).",
         covers: |difference, when| {
-            let is_refused = match when.request {
-                Some(TwinRequest::AlterConfig { .. } | TwinRequest::AlterAcl { .. }) => {
-                    difference.asker == "Librdkafka" && difference.migrated == TIMED_OUT
-                }
-                Some(request)
-                    if request.changes_partitions() || matches!(request, TwinRequest::AlterPassword { .. }) =>
-                {
-                    difference.migrated.ends_with("_AUTHORIZATION_FAILED")
-                }
-                _ => false,
-            };
-            when.has_builder && difference.about().ends_with("answer") && is_refused
+            when.has_broker_without_agent
+                && (shows_our_controller(difference)
+                    || must_be_repeated(difference)
+                    || needs_named_user(difference, when))
         },
     },
     AnnouncedDifference {
@@ -159,6 +130,20 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         },
     },
     AnnouncedDifference {
+        name: "topics that are created automatically",
+        period: DifferencePeriod::FromGo,
+        text: "A broker in KRaft mode or in migration mode answers `UNKNOWN_TOPIC_OR_PARTITION` while it creates a topic for a client. That used \
+               to be `LEADER_NOT_AVAILABLE`. kafkajs 2.2 retries only after the old error, so a consumer that subscribes to a new topic \
+               throws. Create such topics first, or subscribe again.",
+        covers: |difference, when| {
+            let is_asked = |id: &i32| difference.question == format!("broker {id}: {AUTOMATIC_CREATION}");
+            let asks_controller = |id: i32| when.uses_migration_settings || when.stage.runs_in_kraft_mode(id);
+            (0..BROKERS).find(is_asked).is_some_and(asks_controller)
+                && difference.reference == "LeaderNotAvailable"
+                && difference.migrated == "UnknownTopicOrPartition"
+        },
+    },
+    AnnouncedDifference {
         name: "partitions during a reassignment",
         period: DifferencePeriod::FromGo,
         text: "Partitions can be added to a topic that is being reassigned. That used to fail with `REASSIGNMENT_IN_PROGRESS`.",
@@ -171,7 +156,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
     AnnouncedDifference {
         name: "zero or negative quotas",
         period: DifferencePeriod::FromGo,
-        text: "A quota of zero or less is refused; only brokers in ZooKeeper mode still accept it. To lift a quota, delete it.",
+        text: "A quota of zero or less is refused. To lift a quota, delete it.",
         covers: |difference, when| {
             matches!(when.request, Some(TwinRequest::AlterQuota { value: Some("-1"), .. }))
                 && difference.migrated == "INVALID_REQUEST"
@@ -335,6 +320,33 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
     },
 ];
 
+fn shows_our_controller(difference: &AnswerDifference) -> bool {
+    let is_list = difference.question == "cluster: brokers" || difference.about().starts_with("nodes in ");
+    is_list && difference.migrated.replace(", 3000]", "]") == difference.reference
+        || difference.about().starts_with("controller in ") && difference.migrated == "node 3000"
+}
+
+/// Whether a request has gone to a broker that does not forward it, or to a controller that the next broker does not list.
+fn must_be_repeated(difference: &AnswerDifference) -> bool {
+    difference.about() == "first answer" && difference.migrated == "NOT_CONTROLLER"
+        || difference.asker == RAW_CLIENT && difference.migrated.contains("NotController")
+        || difference.migrated == CONNECTION_DROPPED
+}
+
+/// Whether the controller has refused a client because it can't run the brokers' principal builder.
+fn needs_named_user(difference: &AnswerDifference, when: &DifferenceContext<'_>) -> bool {
+    let is_refused = match when.request {
+        Some(TwinRequest::AlterConfig { .. } | TwinRequest::AlterAcl { .. }) => {
+            difference.asker == "Librdkafka" && difference.migrated == TIMED_OUT
+        }
+        Some(request) if request.changes_partitions() || matches!(request, TwinRequest::AlterPassword { .. }) => {
+            difference.migrated.ends_with("_AUTHORIZATION_FAILED")
+        }
+        _ => false,
+    };
+    when.has_builder && difference.about().ends_with("answer") && is_refused
+}
+
 /// Whether an answer says that the request itself is wrong.
 fn is_invalid(answer: &str) -> bool {
     ["INVALID_", "UNKNOWN_TOPIC_", "NO_REASSIGNMENT_"].iter().any(|start| answer.starts_with(start))
@@ -363,7 +375,7 @@ pub(crate) fn differences_as_markdown() -> String {
 mod tests {
     use super::*;
 
-    /// Without a fault, partitions or a principal builder.
+    /// With the forwarding agent, and without a fault, partitions or a principal builder.
     fn at(stage: TwinStage, request: Option<&TwinRequest>) -> DifferenceContext<'_> {
         DifferenceContext {
             stage,
@@ -371,6 +383,8 @@ mod tests {
             request,
             partitions: &[],
             has_builder: false,
+            has_broker_without_agent: false,
+            uses_migration_settings: false,
             from: TestedRelease::V3_9,
         }
     }
@@ -387,8 +401,49 @@ mod tests {
             (TwinStage::Finalized, &creation, true, "TOPIC_AUTHORIZATION_FAILED", false),
         ] {
             let difference = AnswerDifference::between("Java", "topic t: answer", ["OK", migrated]).unwrap();
-            let explained = explain(&difference, &DifferenceContext { has_builder, ..at(stage, Some(request)) });
+            let with_agent = DifferenceContext { has_builder, ..at(stage, Some(request)) };
+            assert_eq!(explain(&difference, &with_agent), None, "{stage:?}, {request:?}: {difference}");
+            let explained = explain(&difference, &DifferenceContext { has_broker_without_agent: true, ..with_agent });
             assert_eq!(explained.is_some(), is_explained, "{stage:?}, {request:?}: {difference}");
+        }
+    }
+
+    #[test]
+    fn only_a_broker_without_the_agent_explains_that_clients_meet_our_controller() {
+        for (stage, question, answers, is_explained) in [
+            (TwinStage::TAKEN_OVER, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], true),
+            (TwinStage::TAKEN_OVER, "cluster: brokers", ["[0, 1]", "[0, 3000]"], false),
+            (TwinStage::Prepared, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], false),
+            (TwinStage::Finalized, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], false),
+            (TwinStage::TAKEN_OVER, "broker 1: nodes in Metadata", ["[0, 1]", "[0, 1, 3000]"], true),
+            (TwinStage::TAKEN_OVER, "broker 1: controller in Metadata", ["a broker", "node 3000"], true),
+            (TwinStage::TAKEN_OVER, "broker 1: controller in Metadata", ["a broker", "node -1"], false),
+            (TwinStage::FIRST_RESTART, "broker 0: CreateTopics", ["OK", "NotController"], true),
+            (TwinStage::FIRST_RESTART, "broker 0: CreateTopics", ["OK", "RequestTimedOut"], false),
+            (TwinStage::FIRST_RESTART, "topic t: first answer", ["OK", "NOT_CONTROLLER"], true),
+            (TwinStage::FIRST_RESTART, "topic t: answer", ["OK", "NOT_CONTROLLER"], false),
+        ] {
+            let difference = AnswerDifference::between(RAW_CLIENT, question, answers).unwrap();
+            assert_eq!(explain(&difference, &at(stage, None)), None, "{stage:?}: {difference}");
+            let circumstances = DifferenceContext { has_broker_without_agent: true, ..at(stage, None) };
+            assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{stage:?}: {difference}");
+        }
+    }
+
+    #[test]
+    fn a_new_topic_may_be_unknown_only_at_a_broker_that_leaves_its_creation_to_the_controller() {
+        for (stage, uses_migration_settings, broker, migrated, is_explained) in [
+            (TwinStage::FIRST_RESTART, false, 0, "UnknownTopicOrPartition", true),
+            (TwinStage::FIRST_RESTART, false, 1, "UnknownTopicOrPartition", false),
+            (TwinStage::TAKEN_OVER, true, 1, "UnknownTopicOrPartition", true),
+            (TwinStage::Prepared, true, 1, "UnknownTopicOrPartition", false),
+            (TwinStage::Upgraded, false, 2, "InvalidReplicationFactor", false),
+        ] {
+            let question = format!("broker {broker}: {AUTOMATIC_CREATION}");
+            let difference =
+                AnswerDifference::between(RAW_CLIENT, &question, ["LeaderNotAvailable", migrated]).unwrap();
+            let circumstances = DifferenceContext { uses_migration_settings, ..at(stage, None) };
+            assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{stage:?}: {difference}");
         }
     }
 
@@ -397,12 +452,6 @@ mod tests {
         let creation = TwinRequest::creation("t", Vec::new());
         let min_isr = "topic t: config min.insync.replicas";
         for (stage, has_fault, question, answers, is_explained) in [
-            (TwinStage::TAKEN_OVER, false, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], true),
-            (TwinStage::TAKEN_OVER, false, "cluster: brokers", ["[0, 1]", "[0, 3000]"], false),
-            (TwinStage::Prepared, false, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], false),
-            (TwinStage::Finalized, false, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], false),
-            (TwinStage::FIRST_RESTART, false, "topic t: first answer", ["OK", "NOT_CONTROLLER"], true),
-            (TwinStage::FIRST_RESTART, false, "topic t: answer", ["OK", "NOT_CONTROLLER"], false),
             (TwinStage::TAKEN_OVER, true, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], true),
             (TwinStage::TAKEN_OVER, false, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], false),
             (TwinStage::TAKEN_OVER, true, "topic t: answer", ["OK", "INVALID_REPLICA_ASSIGNMENT"], false),

@@ -5,8 +5,8 @@
 //! questions. Every difference fails the history, unless [`announced_differences`] has it.
 //!
 //! - [`history`] and [`request`] say what can happen; [`generate`] and [`settings`] draw it from a seed;
-//! - [`pair`] does it to two [`side`]s, with [`faults`], [`stages`] and [`clients`]; [`answers`], [`difference`], [`broker_view`] and
-//!   [`access`] compare;
+//! - [`pair`] does it to two [`side`]s, with [`faults`], [`stages`] and [`clients`]; [`answers`], [`difference`], [`broker_view`],
+//!   [`raw_answers`] and [`access`] compare;
 //! - [`shrink`] finds the steps that matter, and [`report`] adds up.
 
 mod access;
@@ -19,6 +19,7 @@ mod faults;
 mod generate;
 mod history;
 mod pair;
+mod raw_answers;
 mod report;
 mod request;
 mod settings;
@@ -153,6 +154,7 @@ impl TwinRun<'_> {
             for (number, next) in &history.steps {
                 step = *number;
                 pair.take_step(*number, next).await?;
+                pair.compare_raw_answers().await?;
             }
             Ok::<_, StopCause>(())
         };

@@ -22,6 +22,7 @@ use super::clients::{SurveyScope, TwinClients};
 use super::difference::AnswerDifference;
 use super::generate::broker_configs_changed_by;
 use super::history::{BROKERS, BrokerFault, HistoryStep, TwinIncident, TwinStage};
+use super::raw_answers::{RAW_CLIENT, RawProbe};
 use super::report::EventTally;
 use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
 use super::settings::TwinSettings;
@@ -64,6 +65,9 @@ pub(super) struct ClusterPair<'a> {
     /// At our controller.
     idle_login: Option<IdleLogin>,
     has_exceeded_quota: bool,
+    creates_topics: bool,
+    /// The stage of each comparison of raw answers so far.
+    raw_rounds: Vec<TwinStage>,
 }
 
 impl<'a> ClusterPair<'a> {
@@ -91,6 +95,8 @@ impl<'a> ClusterPair<'a> {
             has_builder: settings.has_builder,
             idle_login: None,
             has_exceeded_quota: false,
+            creates_topics: settings.creates_topics(),
+            raw_rounds: Vec::new(),
         };
         let way = if settings.uses_migration_settings { "with migration settings" } else { "with one restart" };
         pair.tally.add("histories", way, 1);
@@ -141,6 +147,29 @@ impl<'a> ClusterPair<'a> {
                 self.elect_preferred_leaders().await?;
             }
         }
+        self.compare().await
+    }
+
+    /// Once at each stage, when no broker has a fault.
+    pub(super) async fn compare_raw_answers(&mut self) -> Result<(), StopCause> {
+        let stage = self.migrated.stage;
+        if self.reference.fault.is_some() || self.raw_rounds.last() == Some(&stage) {
+            return Ok(());
+        }
+        self.raw_rounds.push(stage);
+        self.note("raw answers are compared");
+        for id in 0..BROKERS {
+            let probe = RawProbe::new(self.raw_rounds.len(), id);
+            self.diverged.extend(probe.topics().map(|name| format!("topic {name}")));
+            let (reference, migrated) = try_join(
+                probe.send(&self.reference.cluster.client, self.creates_topics),
+                probe.send(&self.migrated.cluster.client, self.creates_topics),
+            )
+            .await?;
+            self.tally.add("compared", "raw answers", reference.len() as u64);
+            self.check_differences(AnswerDifference::all_between(RAW_CLIENT, [&reference, &migrated]), None)?;
+        }
+        // The next step must not meet a deletion that is still under way.
         self.compare().await
     }
 
@@ -288,6 +317,8 @@ impl<'a> ClusterPair<'a> {
             request,
             partitions: &self.partitions,
             has_builder: self.has_builder,
+            has_broker_without_agent: self.migrated.has_broker_without_agent(),
+            uses_migration_settings: self.migrated.uses_migration_settings,
             from: self.reference.cluster.run.from,
         };
         let mut names = BTreeSet::new();

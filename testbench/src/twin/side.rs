@@ -44,6 +44,8 @@ pub(super) struct TwinCluster<'a> {
     /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
     pub(super) has_lost_replicas: bool,
     pub(super) uses_migration_settings: bool,
+    /// The brokers that have lost the forwarding agent by a restart. No service attaches it again here.
+    pub(super) restarted_without_agent: BTreeSet<i32>,
 }
 
 impl<'a> TwinCluster<'a> {
@@ -85,8 +87,15 @@ impl<'a> TwinCluster<'a> {
             }
         }
         cluster.start_brokers().await?;
-        let stage = TwinStage::ZooKeeper;
-        Ok(Self { cluster, clients, stage, fault: None, has_lost_replicas: false, uses_migration_settings })
+        Ok(Self {
+            cluster,
+            clients,
+            stage: TwinStage::ZooKeeper,
+            fault: None,
+            has_lost_replicas: false,
+            uses_migration_settings,
+            restarted_without_agent: BTreeSet::new(),
+        })
     }
 
     pub(super) fn broker(&mut self, id: i32) -> &mut TestBroker {
@@ -95,6 +104,9 @@ impl<'a> TwinCluster<'a> {
 
     /// Starts a broker in the mode that it has at this stage, without waiting for it.
     pub(super) fn launch_broker(&mut self, id: i32) -> Result<(), Failure> {
+        if self.stage >= TwinStage::TAKEN_OVER && self.lives_by_zookeeper(id) {
+            self.restarted_without_agent.insert(id);
+        }
         if self.stage.runs_in_kraft_mode(id) {
             self.broker(id).launch_in_kraft_mode()
         } else {
@@ -109,6 +121,11 @@ impl<'a> TwinCluster<'a> {
 
     pub(super) fn has_migration_settings(&self, id: i32) -> bool {
         self.uses_migration_settings && self.stage >= TwinStage::TAKEN_OVER && !self.stage.runs_in_kraft_mode(id)
+    }
+
+    /// Whether a broker may send its clients to our controller.
+    pub(super) fn has_broker_without_agent(&self) -> bool {
+        self.restarted_without_agent.iter().any(|id| !self.stage.runs_in_kraft_mode(*id))
     }
 
     /// Whether a controller takes this broker for dead when its session with ZooKeeper ends, and not when its

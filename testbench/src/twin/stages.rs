@@ -78,6 +78,7 @@ impl TwinCluster<'_> {
         }
         self.insist_on("rollback --yes").await?;
         self.stage = TwinStage::ZooKeeper;
+        self.restarted_without_agent.clear();
         Ok(())
     }
 }
