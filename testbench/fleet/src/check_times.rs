@@ -69,7 +69,7 @@ async fn time_verbs(
     let first_port = testbed::reserve_port()?;
     let completion = format!(
         r#"sed -i 's/{{config}}/{{launcher}}/; /^addresses/d; s/^first_port.*/first_port = {first_port}/' zk2kraft.toml
-        sed -i 's/^accept.*/accept = ["FILE_CHANGED:*"]/' zk2kraft.toml
+        sed -i 's/^accept.*/accept = ["FILE_CHANGED:*", "CLIENTS_RELAYED:*"]/' zk2kraft.toml
         echo '"authorizer.class.name" = ""' >>zk2kraft.toml
         umask 077; mkdir secrets; echo password.encoder.secret={PASSWORD_ENCODER_SECRET} >secrets/controllers.properties"#
     );

@@ -147,7 +147,12 @@ impl ClusterInspector for FleetPorts<'_> {
     }
 
     async fn check(&self) -> Result<CheckOutcome, Failure> {
-        Ok(CheckOutcome { lines: Vec::new(), summary: Ok("there are no machines to check".to_owned()), is_large: true })
+        Ok(CheckOutcome {
+            lines: Vec::new(),
+            summary: Ok("there are no machines to check".to_owned()),
+            is_large: true,
+            has_relayed_brokers: true,
+        })
     }
 
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {

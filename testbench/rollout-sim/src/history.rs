@@ -164,6 +164,7 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
         for _ in 0..of_colleague.u8(..3) {
             sleep(TICK * of_colleague.u32(..150)).await;
             world.borrow_mut().has_busy_colleague = true;
+            world.borrow_mut().has_had_colleague = true;
             _ = colleague.type_command([ends[0], ends[1], stops[2]][of_colleague.usize(..3)]).await;
             world.borrow_mut().has_busy_colleague = false;
         }

@@ -9,6 +9,8 @@
 mod calm_cluster;
 #[cfg(test)]
 mod contract;
+#[cfg(test)]
+mod forwarding;
 mod history;
 mod mishaps;
 mod operator;

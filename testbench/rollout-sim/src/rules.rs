@@ -19,6 +19,8 @@ pub enum RolloutRule {
     NoBrokerIsStranded,
     /// After a hand-over, machines that run start Kafka's controllers by themselves.
     ControllerStartsByItself,
+    /// A broker that can have the forwarding agent has it at the takeover, and none gets it if it is forbidden.
+    AgentIsAsChosen,
     /// A command says what it waits for.
     NoSilence,
 }
@@ -56,6 +58,7 @@ impl SuccessClaim {
                         && broker.is_locked_out
                         && broker.state.kraft_file.is_none()
                         && !broker.is_shut_out
+                        && !broker.state.has_watcher
                 }) && controllers.all(|machine| machine.data_dir == DataDirState::KafkaInCharge && !machine.has_program)
             }
             Self::IsRolledBack => {
@@ -66,6 +69,7 @@ impl SuccessClaim {
                             && broker.state.zookeeper_file.is_none()
                             && !broker.state.has_original_file
                             && !broker.state.has_leftovers
+                            && (world.has_had_colleague || (!broker.is_forwarding() && !broker.state.has_watcher))
                     })
                     && controllers.all(|machine| machine.data_dir == DataDirState::Absent && !machine.has_program)
             }

@@ -32,7 +32,7 @@ cat > zk2kraft.toml <<END
 cluster = "$1"
 zookeeper = "$2"
 reach = ". ./reach.sh; reach {host}"
-accept = []
+accept = ["CLIENTS_RELAYED:*"]
 
 [controllers]
 hosts = ["127.0.0.1"]
@@ -51,6 +51,8 @@ config = "$PWD/broker-{id}.properties"
 directory = "$PWD/new-files-{id}"
 release = "$PWD/release"
 agent = "$PWD/agent"
+# These brokers have no Java.
+forbid_agent = true
 inter_broker_listener = "PLAINTEXT"
 listeners = { PLAINTEXT = "PLAINTEXT" }
 

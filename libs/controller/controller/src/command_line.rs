@@ -70,6 +70,7 @@ impl<'a> FolderMigration<'a> {
             uses_migration_mode: file.brokers.migration_mode,
             has_restarts_by_operator: file.restarts_by_operator,
             has_embedded_controllers: false,
+            forbids_agent: file.brokers.forbid_agent,
         };
         let ports = RolloutPorts {
             brokers: &*self.servers.brokers,

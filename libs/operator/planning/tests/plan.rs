@@ -47,6 +47,18 @@ fn the_plan_promises_nothing_that_an_accepted_risk_contradicts() {
 }
 
 #[test]
+fn the_plan_names_the_agent_and_what_clients_pay_without_it() {
+    let accepted = RunbookFacts { accepted_blockers: [diagnostics::Code::ClientsRelayed].into(), ..known() };
+    for (facts, expected) in [(known(), [true, false]), (accepted, [true, true]), (in_migration_mode(), [false, false])]
+    {
+        let steps = Runbook::of(&facts).steps;
+        let names_agent = steps.iter().any(|step| step.what.contains("forwarding-agent.md"));
+        let names_cost = steps.iter().any(|step| step.clients.contains("NOT_CONTROLLER"));
+        assert_eq!([names_agent, names_cost], expected, "{steps:#?}");
+    }
+}
+
+#[test]
 fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
     use kafka_config::BrokerRelease::{Before2_1, V2_1, V2_8};
     for (old_release, protocol, restarts) in [

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, MigrationProcedure};
+use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, ForwardingFacts, MigrationProcedure};
 use controller_engine::cluster_check::{self, CheckedCluster, OpenCheck};
 use controller_engine::{describe_controllers, read_client_security};
 use deployment::setup::MigrationSetup;
@@ -116,6 +116,11 @@ async fn add_machines(
     }
     facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
     facts.machines = machines;
+    if !setup.file.brokers.migration_mode {
+        let relays = setup.file.relays().map(|(name, _)| (name.clone(), setup.file.advertised_addresses(name)));
+        let is_forbidden = setup.file.brokers.forbid_agent;
+        facts.forwarding = Some(ForwardingFacts { is_forbidden, relay_addresses: relays.collect() });
+    }
     Ok(())
 }
 

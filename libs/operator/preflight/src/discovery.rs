@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checks::ClusterFacts;
 use controller_engine::cluster_check::gather_from_brokers;
 use controller_engine::{describe_controllers, read_client_security};
+use deployment::forwarding::AgentHost;
 use deployment::hosts::BrokerHost;
 use deployment::kubernetes::FoundStatefulSet;
 use deployment::machine::RemoteMachine;
@@ -274,6 +275,15 @@ pub async fn write_setup(
             "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md explains what it \
              changes, and how to migrate without it"
         ));
+    }
+
+    // This broker stands for all, which `check` tries one by one.
+    if !request.migration_mode && !draft.relay_notes.is_empty() {
+        let agent = AgentHost { found: &machine, id: NodeId::NONE, is_in_container: pods.is_some(), java_home: "" };
+        if let Err(reason) = agent.run_trial().await {
+            draft.notes.push(format!("the broker on {host} may have to go without the forwarding agent: {reason}"));
+            draft.notes.append(&mut draft.relay_notes);
+        }
     }
 
     file.cluster = summary.cluster_id;

@@ -162,5 +162,6 @@ fn assess_health(facts: &ClusterFacts) -> ZooKeeperHealth {
 fn describe_outcome(results: &CheckResults) -> CheckOutcome {
     let report = CheckSummary::of(results);
     let summary = report.refuse_blockers().map(|()| report.summary.clone());
-    CheckOutcome { summary, lines: report.lines, is_large: results.is_large() }
+    let has_relayed_brokers = !checks::list_relayed_brokers(&results.cluster.facts).is_empty();
+    CheckOutcome { summary, lines: report.lines, is_large: results.is_large(), has_relayed_brokers }
 }

@@ -111,7 +111,9 @@ impl BrokerInspection<'_> {
             self.controller.map(|controller| convert_settings(id, host.config(), &dynamic, controller, old_release));
         let kraft_settings = conversion.as_ref().and_then(|result| result.as_ref().ok());
 
-        let (mut machine, mut dirs) = host.inspect(kraft_settings, self.addresses).await;
+        let ((mut machine, mut dirs), agent_trial) =
+            tokio::join!(host.inspect(kraft_settings, self.addresses), host.run_agent_trial());
+        machine.agent_trial = agent_trial;
         if self.setup.file.brokers.migration_mode
             && let Some(kraft_settings) = kraft_settings
         {

@@ -1,6 +1,7 @@
 //! [`Rollout`], the context that all stages share: the options of a run, and its ports.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use control_protocol::roll::{RollDirection, RollQuestion};
@@ -11,6 +12,7 @@ use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use tokio::time::Instant;
 
+use crate::forwarding::AgentAttempt;
 use crate::port::timed::{BULK_WORK, TimedPort};
 use crate::port::{
     ActiveController, BrokerServers, CheckOutcome, ClusterInspector, ControllerServers, OperatorConsole,
@@ -39,6 +41,15 @@ pub struct MigrationRoute {
     /// Whether another program runs the controllers. The stages then install, start and remove none. That program also starts
     /// Kafka's controllers, so a run ends with the hand-over, or when the brokers have the controller role back.
     pub has_embedded_controllers: bool,
+    /// Whether the operator forbids attaching the forwarding agent to a broker.
+    pub forbids_agent: bool,
+}
+
+impl MigrationRoute {
+    /// Whether the brokers get the forwarding agent before the takeover.
+    pub fn uses_agent(&self) -> bool {
+        !self.forbids_agent && !self.uses_migration_mode && !self.has_embedded_controllers
+    }
 }
 
 /// What the operator has chosen for one run.
@@ -104,6 +115,8 @@ pub struct Rollout<'a> {
     passed_check: RefCell<Option<CheckOutcome>>,
     restarted: RefCell<Vec<NodeId>>,
     pub(crate) verdicts: RefCell<ShownVerdicts>,
+    /// The last order to forward that this run has given to each broker. A restart clears its entry.
+    pub(crate) agent_attempts: RefCell<BTreeMap<NodeId, AgentAttempt>>,
 }
 
 impl<'a> Rollout<'a> {
@@ -121,6 +134,7 @@ impl<'a> Rollout<'a> {
             passed_check: RefCell::default(),
             restarted: RefCell::default(),
             verdicts: RefCell::default(),
+            agent_attempts: RefCell::default(),
         }
     }
 
@@ -153,6 +167,7 @@ impl<'a> Rollout<'a> {
     pub(crate) fn note_restart(&self, id: NodeId) {
         self.restarted.borrow_mut().push(id);
         self.passed_check.take();
+        self.agent_attempts.borrow_mut().remove(&id);
     }
 
     /// Applies every rule to the cluster and its machines, unless this run has just done that.

@@ -12,7 +12,9 @@ use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::config_file::ConfigFile;
-use crate::port::{BrokerServers, ControllerServers, DataDirState, SwitchOrder, SwitchOutcome, SwitchTarget};
+use crate::port::{
+    AgentStop, BrokerServers, ControllerServers, DataDirState, SwitchOrder, SwitchOutcome, SwitchTarget,
+};
 
 /// The broker of every case. It runs on ZooKeeper at the beginning.
 pub const BROKER: NodeId = NodeId(1);
@@ -82,6 +84,7 @@ macro_rules! contract_tests {
         $crate::contract_tests!(
             $run,
             migration_settings_come_and_go_without_a_trace,
+            an_agent_that_is_not_there_can_be_switched_off,
             a_log_is_not_removed_under_its_controller,
             kafka_gets_a_directory_only_after_the_hand_over
         );
@@ -278,6 +281,19 @@ pub async fn a_switch_outlives_its_caller(probe: &dyn BrokerProbe) -> Result<(),
         sleep(POLL_INTERVAL).await;
     }
     assert!(probe.brokers().read_state(BROKER).await?.is_running && probe.runs_new_release());
+    Ok(())
+}
+
+/// Every rollback does this, also to a broker that has never had the forwarding agent.
+pub async fn an_agent_that_is_not_there_can_be_switched_off(probe: &dyn MachineProbe) -> Result<(), Failure> {
+    let brokers = probe.brokers();
+    let before = brokers.read_state(BROKER).await?;
+    brokers.remove_watcher(BROKER).await?;
+    for extent in [AgentStop::Forwarding, AgentStop::Everything] {
+        brokers.stop_agent(BROKER, extent).await?;
+    }
+    assert!(before.is_running && !before.has_watcher);
+    assert_eq!((brokers.read_state(BROKER).await?, probe.count_stops()), (before, 0));
     Ok(())
 }
 

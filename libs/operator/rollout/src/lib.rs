@@ -5,6 +5,7 @@
 //! - [`Rollout`] walks the one list of `stages`, in either direction. It keeps no state between runs: each stage begins
 //!   with a [`ClusterSurvey`];
 //! - `roll` restarts brokers, for every stage that does so, and [`broker_file`] derives their new configuration files;
+//! - `forwarding` keeps the forwarding agent in the brokers for as long as our controllers are in charge of them;
 //! - [`port`] has the traits through which all this reaches servers, controllers, ZooKeeper and the operator.
 
 pub mod broker_file;
@@ -12,6 +13,7 @@ mod config_file;
 mod context;
 #[cfg(feature = "contract")]
 pub mod contract;
+mod forwarding;
 mod migrate;
 mod outcome;
 mod pending;

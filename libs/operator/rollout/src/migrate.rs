@@ -33,12 +33,19 @@ impl Rollout<'_> {
             self.find_due_stage(&survey)?;
         }
 
+        self.mend_forwarding(&survey).await?;
+
         // Every run brings the controllers' files up to date, and starts those that are down.
         if !survey.controllers.is_any_handed_over()
             && let Some(first) = list_stages(&self.route).next()
         {
             _ = self.run_stage(first, &survey).await?;
             survey = self.survey().await;
+            // Controllers that were down, or had an older build, have only now said which brokers lack the agent.
+            if !survey.lacking_agent.is_empty() {
+                self.mend_forwarding(&survey).await?;
+                survey.lacking_agent = self.list_lacking_agent(&survey.controllers);
+            }
         } else if survey.stage() == Some(StageName::Finish) {
             self.run_unless_interrupted(self.update_after_hand_over(&survey)).await?;
         }

@@ -1,6 +1,6 @@
 //! Walks the stages backwards.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport, refuse_concurrent_restart};
 use diagnostics::{Acceptance, AdvisedAct, Code, Failure, NextStep};
@@ -8,8 +8,9 @@ use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::context::for_each_broker;
-use crate::port::DataDirState;
+use crate::forwarding::describe_unstopped_agent;
 use crate::port::timed::{QUERY, WORK};
+use crate::port::{AgentStop, BrokerState, DataDirState};
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
@@ -63,13 +64,15 @@ impl Rollout<'_> {
         match self.walk_backwards().await {
             // The program's controllers end by themselves, and their directories are its own.
             Ok(_) if self.route.has_embedded_controllers => Ok(RollbackCompletion::Complete),
-            Ok(survey) => self.conclude_rollback(&survey),
+            Ok((survey, unstopped_agents)) => self.conclude_rollback(&survey, &unstopped_agents),
             Err(failure) => Err(self.add_outage(failure).await),
         }
     }
 
-    async fn walk_backwards(&self) -> Result<ClusterSurvey, Failure> {
+    /// Returns the last survey, and why the forwarding agent may still be on in some brokers.
+    async fn walk_backwards(&self) -> Result<(ClusterSurvey, BTreeMap<NodeId, Failure>), Failure> {
         let mut survey = self.run_unless_interrupted(self.turn_back()).await?;
+        self.mend_forwarding(&survey).await?;
         for stage in list_stages(&self.route).rev() {
             if stage.needs_undoing(&survey) {
                 let work = stage.undo(self, &survey);
@@ -83,10 +86,26 @@ impl Rollout<'_> {
         }
 
         let has_removed_copies = self.run_unless_interrupted(self.remove_copies(&survey)).await?;
-        if has_removed_copies {
+        let unstopped_agents = self.run_unless_interrupted(self.end_forwarding(&survey)).await?;
+        if has_removed_copies || !survey.list_watched().is_empty() {
             survey = self.survey().await;
         }
-        Ok(survey)
+        Ok((survey, unstopped_agents))
+    }
+
+    /// Removes the watchers, and switches the agents off. That is due even without a takeover, because `check` may have
+    /// begun a list of clients.
+    async fn end_forwarding(&self, survey: &ClusterSurvey) -> Result<BTreeMap<NodeId, Failure>, Failure> {
+        // Another operator may have taken over again. The rollback then fails at its end.
+        if survey.has_migration() != Ok(false) {
+            return Ok(BTreeMap::new());
+        }
+        let (dispensable, required): (Vec<_>, Vec<_>) =
+            survey.list_watched().into_iter().partition(|id| self.may_leave_behind(*id));
+        // The last survey shows a watcher that has stayed.
+        _ = self.remove_watchers(dispensable).await;
+        self.remove_watchers(required).await?;
+        Ok(self.stop_agents(survey, AgentStop::Everything).await)
     }
 
     async fn begin_rollback(&self) -> Result<ClusterSurvey, Failure> {
@@ -116,6 +135,9 @@ impl Rollout<'_> {
             self.console.print("no broker depends on our controllers, so at most our files are left to remove");
         } else {
             self.console.print("Then our controllers are removed, with their logs.");
+            if self.route.uses_agent() {
+                self.console.print("The forwarding agent is switched off, without a restart.");
+            }
         }
         Ok(!lines.is_empty())
     }
@@ -235,7 +257,11 @@ impl Rollout<'_> {
     }
 
     /// Checks that the rollback has left nothing behind, and prints the warnings.
-    fn conclude_rollback(&self, survey: &ClusterSurvey) -> Result<RollbackCompletion, Failure> {
+    fn conclude_rollback(
+        &self,
+        survey: &ClusterSurvey,
+        unstopped_agents: &BTreeMap<NodeId, Failure>,
+    ) -> Result<RollbackCompletion, Failure> {
         let retryable_failure = |what: String| Failure::failed(what).next("run the same command again");
         if survey.has_migration()? {
             return Err(retryable_failure("ZooKeeper shows a migration again".to_owned()));
@@ -243,6 +269,7 @@ impl Rollout<'_> {
         survey.require_controller()?;
 
         let is_registered = |id| survey.zookeeper().is_some_and(|zookeeper| zookeeper.registered.contains(id));
+        let is_unclean = |state: &BrokerState| state.has_traces() || state.has_watcher;
         let mut unfinished = Vec::new();
         let mut warnings = Vec::new();
         let announce_left_behind = |id| self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
@@ -262,18 +289,18 @@ impl Rollout<'_> {
                         .next(advise_on_absent_broker(*id))
                         .next(advise_on_leaving_behind(&[*id].into())),
                 ),
-                Ok(state) if state.has_traces() && self.may_leave_behind(*id) && !is_registered(id) => {
+                Ok(state) if is_unclean(state) && self.may_leave_behind(*id) && !is_registered(id) => {
                     warnings.push(format!("broker {id} was left behind: run `zk2kraft rollback` again when it is repaired"));
                     announce_left_behind(id);
                 }
-                Ok(state) if state.has_traces() => unfinished.push(retryable_failure(format!("broker {id} still has files or settings from the migration"))),
+                Ok(state) if is_unclean(state) => unfinished.push(retryable_failure(format!("broker {id} still has files or settings from the migration"))),
                 Ok(state) if !is_registered(id) || !state.is_running => {
                     warnings.push(format!("broker {id} is not in the cluster"))
                 }
                 Ok(state) if state.file.has_migration_settings() => {
                     warnings.push(format!("broker {id} has migration settings that we did not add: remove them as in docs/guides/going-back.md"))
                 }
-                Ok(_) => {}
+                Ok(_) => warnings.extend(unstopped_agents.get(id).map(|failure| describe_unstopped_agent(*id, failure))),
             }
         }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use control_protocol::roll::{RollDirection, RollPlace};
 use control_protocol::{ProgramBuild, RegisteredMode, StatusReport};
-use diagnostics::{Failure, labelled_lines};
+use diagnostics::{Acceptance, Code, Failure, labelled_lines};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
@@ -12,7 +12,7 @@ use crate::broker_file::find_ignored_edits;
 use crate::port::{BrokerState, ControllerState, DataDirState};
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
-use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection};
+use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection, name_brokers_with_verb};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout, StageName};
 
 /// The indentation of the lines below a stage.
@@ -73,6 +73,7 @@ impl ClusterSurvey {
         }
         codes.extend(self.controllers.leader().iter().flat_map(|status| status.warning_codes.clone()));
         codes.extend(self.roll().iter().flat_map(|roll| roll.list_obstacle_codes()));
+        codes.extend(self.lacking_agent.iter().map(|id| Acceptance::new(Code::ClientsRelayed, id).to_string()));
 
         for (id, state) in self.seen_brokers() {
             let is_serving = self.roll().is_none_or(|roll| roll.place_of(id).is_serving());
@@ -194,6 +195,13 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
                 advise_on_absent_broker(*id).text
             )),
         }
+    }
+    if !survey.lacking_agent.is_empty() {
+        warnings.push(format!(
+            "{} without the forwarding agent, so clients are sent to the controllers\n  next: `zk2kraft migrate --until controllers` \
+             attaches it, and restarts no broker",
+            name_brokers_with_verb(&survey.lacking_agent)
+        ));
     }
     // The brokers of a StatefulSet all report the same faults, so show each only once.
     warnings.dedup();

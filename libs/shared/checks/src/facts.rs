@@ -48,8 +48,20 @@ pub struct ClusterFacts {
     pub machines: Vec<MachineFacts>,
     /// Whether brokers and controllers run in pods. A pod has one address, so binding all addresses opens nothing more.
     pub is_in_pods: bool,
+    /// `None` unless the brokers are to get the forwarding agent, or would if the operator allowed it. Without
+    /// `zk2kraft.toml`, and in migration mode, they are not.
+    pub forwarding: Option<ForwardingFacts>,
     /// The findings that the operator has accepted.
     pub accepted: AcceptedFindings,
+}
+
+/// What `zk2kraft.toml` says about the forwarding agent, and about the relays that take its place.
+#[derive(Debug, Clone, Default)]
+pub struct ForwardingFacts {
+    /// Whether the operator forbids the agent.
+    pub is_forbidden: bool,
+    /// The `host:port` of each controller's relay, by the name of the brokers' listener.
+    pub relay_addresses: BTreeMap<String, Vec<String>>,
 }
 
 /// Something that a step must read before a rule can pass.
@@ -466,6 +478,8 @@ pub struct MachineFacts {
     pub release: Option<String>,
     /// The broker's request counts, or why they can't be read; `None` unless a broker runs there in ZooKeeper mode.
     pub requests: Option<Result<RequestCounts, MissingFact>>,
+    /// Whether the forwarding agent would work in the broker, or why not; `None` if that was not tried.
+    pub agent_trial: Option<Result<(), MissingFact>>,
     /// The memory that is available there.
     pub available_mib: Option<u64>,
     /// The Log4j 1 configuration file that the broker will keep using with the new release.

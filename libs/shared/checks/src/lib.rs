@@ -38,12 +38,15 @@ pub use self::rules::OPEN_TRANSACTION_AGE;
 pub use self::{
     facts::{
         BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, CoordinatedGroups, FactSource,
-        LogDirectoryFacts, MachineFacts, MachineFault, MarkerState, MigrationTraces, MonitoringAdvice, RequestCount,
-        RequestCounts, ZooKeeperFacts,
+        ForwardingFacts, LogDirectoryFacts, MachineFacts, MachineFault, MarkerState, MigrationTraces, MonitoringAdvice,
+        RequestCount, RequestCounts, ZooKeeperFacts,
     },
     finding::{Finding, FindingGroup, FindingSubject, RemedyFile, group_findings, summarize_subjects},
     inventory::{ClientInventory, ClientSoftware, GroupEntry, SoftwareEntry},
-    rules::{CheckOccasion, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_controller_login, check_part},
+    rules::{
+        CheckOccasion, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_controller_login, check_part,
+        list_relayed_brokers, refuse_relayed_brokers,
+    },
     spare_replicas::{MinInSync, without_spare_replica},
     throttles::list_throttled_topics,
 };

@@ -197,6 +197,8 @@ codes! {
         "a client runs software that Kafka 4 was measured not to serve, with a login that its listener offers; see docs/reference/clients.md";
     ClientsUnknown = "CLIENTS_UNKNOWN", Blocker,
         "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses; see docs/guides/kafka-4.md";
+    ClientsRelayed = "CLIENTS_RELAYED", Blocker,
+        "a broker can't or may not have the forwarding agent, so its clients would be sent to the controllers, where some fail; see docs/guides/forwarding-agent.md";
     TopicNameReserved = "TOPIC_NAME_RESERVED", Blocker,
         "a topic is called `__cluster_metadata`, as KRaft's own log is. Don't move or delete its directories: they have your messages";
     ClassMissing = "CLASS_MISSING", Blocker,
@@ -285,6 +287,8 @@ codes! {
          by address, by login or by a NetworkPolicy";
     ReporterMissing = "REPORTER_MISSING", Warning,
         "a dynamic `metric.reporters` lacks JmxReporter, which Kafka 4 no longer adds by itself";
+    TopicsAutoCreated = "TOPICS_AUTO_CREATED", Warning,
+        "brokers create topics automatically. In KRaft mode they answer with another error meanwhile, which consumers of kafkajs don't retry";
     OldConsumers = "OLD_CONSUMERS", Warning,
         "consumer groups that keep their offsets in ZooKeeper";
     NotCopied = "NOT_COPIED", Warning,
@@ -335,13 +339,14 @@ codes! {
 impl Code {
     /// The findings that an operator may accept, because only the operator can know that they do no harm. Each has the
     /// placeholder for the `THING` in `CODE:THING`.
-    pub const ACCEPTABLE: [(Self, &'static str); 22] = [
+    pub const ACCEPTABLE: [(Self, &'static str); 23] = [
         (Self::PasswordInClear, "LISTENER"),
         (Self::AudienceUnverified, "BROKER"),
         (Self::NamedUsersOnly, "CLASS"),
         (Self::OldClients, "REQUEST"),
         (Self::ClientUnsupported, "NAME-VERSION"),
         (Self::ClientsUnknown, "BROKER"),
+        (Self::ClientsRelayed, "BROKER"),
         (Self::LaunchUncertain, "BROKER"),
         (Self::LaunchDiffers, "BROKER"),
         (Self::OldLaunchFails, "BROKER"),

@@ -1,18 +1,21 @@
 //! The brokers' machines.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
 use diagnostics::{AdvisedAct, Failure};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use rollout::port::{
-    BrokerServers, BrokerState, ClientCounters, ClientReading, KraftConfig, PreparedSwitch, RefusalLog, SwitchOrder,
-    SwitchOutcome,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientCounters, ClientReading, KraftConfig, PreparedSwitch,
+    RefusalLog, SwitchOrder, SwitchOutcome,
 };
 use tokio::time::{Instant, sleep};
 
 use super::operator_steps::OperatorStep;
 use super::{CallFault, SimPorts};
+use crate::rules::RolloutRule;
 use crate::world::{OutcomeSlot, SimWorld, SwitchDelivery, TICK};
 
 struct SimSwitch<'a> {
@@ -54,6 +57,12 @@ impl PreparedSwitch for SimSwitch<'_> {
             }
             sleep(TICK).await;
         }
+    }
+}
+
+fn check_agent_is_allowed(world: &mut SimWorld, id: NodeId) {
+    if world.route.forbids_agent {
+        world.violate(RolloutRule::AgentIsAsChosen, format!("broker {id} has got an order for the forbidden agent"));
     }
 }
 
@@ -103,6 +112,30 @@ impl BrokerServers for SimPorts<'_> {
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
         self.call("prepare_switch", |world| world.reach_broker(id.0).map(drop)).await?;
         Ok(Box::new(SimSwitch { ports: self, broker: id.0, order }))
+    }
+
+    async fn start_forwarding(&self, id: NodeId, _: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {
+        let gets_watcher = !self.is_left_to_operator();
+        self.call("start_forwarding", |world| {
+            check_agent_is_allowed(world, id);
+            world.reach_broker(id.0)?.start_forwarding(gets_watcher)
+        })
+        .await
+    }
+
+    async fn stop_agent(&self, id: NodeId, _: AgentStop) -> Result<(), Failure> {
+        self.call("stop_agent", |world| {
+            check_agent_is_allowed(world, id);
+            world.reach_broker(id.0).map(|broker| broker.set_forwarding(false))
+        })
+        .await
+    }
+
+    async fn remove_watcher(&self, id: NodeId) -> Result<(), Failure> {
+        let is_due = |world: &mut SimWorld| Ok(world.reach_broker(id.0)?.state.has_watcher);
+        let remove =
+            move |world: &mut SimWorld| world.reach_broker(id.0).map(|broker| broker.state.has_watcher = false);
+        self.change("remove_watcher", is_due, remove).await
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {

@@ -73,6 +73,7 @@ impl ClusterInspector for SimPorts<'_> {
                 lines: Vec::new(),
                 summary: require_all_brokers(world).map(|()| "0 blockers".to_owned()),
                 is_large: false,
+                has_relayed_brokers: world.route.forbids_agent,
             })
         })
         .await

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::SimPorts;
 use super::cluster::require_all_brokers;
 use super::controllers::require;
+use crate::rules::RolloutRule;
 use crate::world::{LogPhase, ProcessMode, SimWorld};
 
 fn check_takeover(world: &mut SimWorld) -> Result<TakeoverReport, Failure> {
@@ -29,6 +30,21 @@ fn check_takeover(world: &mut SimWorld) -> Result<TakeoverReport, Failure> {
     }
     require_all_brokers(world)?;
     Ok(TakeoverReport { brokers: world.brokers.keys().copied().collect(), ..TakeoverReport::default() })
+}
+
+/// A broker that has been restarted is left out, because that may have happened since it got the agent.
+fn check_agents(world: &mut SimWorld) {
+    let lacks_agent = |id: &i32| {
+        let broker = &world.brokers[id];
+        !broker.refuses_agent && broker.process.is_some_and(|process| process.number == 1)
+    };
+    let lacking = world.list_relayed().into_iter().find(lacks_agent);
+    if let Some(id) = lacking
+        && world.route.uses_agent()
+        && !world.has_had_colleague
+    {
+        world.violate(RolloutRule::AgentIsAsChosen, format!("broker {id} was taken over without the agent"));
+    }
 }
 
 fn check_finalization(world: &mut SimWorld) -> Result<FinalizeReport, Failure> {
@@ -48,6 +64,7 @@ impl ActiveController for SimPorts<'_> {
         self.call("take_over", |world| {
             let report = check_takeover(world)?;
             if world.quorum.phase == LogPhase::Waiting {
+                check_agents(world);
                 for broker in world.brokers.values_mut() {
                     _ = broker.registration.take_if(|registration| registration.heard.is_none());
                 }

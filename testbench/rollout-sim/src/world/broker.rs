@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use diagnostics::Failure;
 use rollout::broker_file::ConfigFile;
-use rollout::port::{BrokerState, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile};
+use rollout::port::{AgentOutcome, BrokerState, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile};
 use tokio::time::Instant;
 
 use super::{MachineFault, fail_fixably};
@@ -25,6 +25,8 @@ pub(crate) struct BrokerProcess {
     pub(crate) mode: ProcessMode,
     pub(crate) number: i64,
     pub(crate) started: Instant,
+    /// Whether it has the forwarding agent, and that is on.
+    pub(crate) is_forwarding: bool,
 }
 
 /// The run that the cluster knows.
@@ -71,6 +73,8 @@ pub(crate) struct SimBroker {
     pub(crate) is_disk_full: bool,
     /// Whether a firewall keeps it from the controllers.
     pub(crate) is_shut_out: bool,
+    /// Whether its Java lets no agent be attached.
+    pub(crate) refuses_agent: bool,
     pub(crate) has_new_release: bool,
     /// Whether the old release refuses its data.
     pub(crate) is_locked_out: bool,
@@ -175,8 +179,31 @@ impl SimBroker {
         self.state.has_failed =
             self.is_dead || if self.has_new_release { self.state.unused_file.is_none() } else { self.is_locked_out };
         self.runs += 1;
-        self.process =
-            (!self.state.has_failed).then(|| BrokerProcess { mode, number: self.runs, started: Instant::now() });
+        let is_forwarding = self.state.has_watcher && mode != ProcessMode::Kraft && !self.refuses_agent;
+        let process = BrokerProcess { mode, number: self.runs, started: Instant::now(), is_forwarding };
+        self.process = if self.state.has_failed { None } else { Some(process) };
+    }
+
+    pub(crate) fn is_forwarding(&self) -> bool {
+        self.process.is_some_and(|process| process.is_forwarding)
+    }
+
+    pub(crate) fn start_forwarding(&mut self, gets_watcher: bool) -> Result<AgentOutcome, Failure> {
+        if self.mode().is_none_or(|mode| mode == ProcessMode::Kraft) {
+            return Err(self.fail("the broker does not run in ZooKeeper mode"));
+        }
+        if self.refuses_agent {
+            return Ok(AgentOutcome::Refused("its Java forbids that".to_owned()));
+        }
+        self.set_forwarding(true);
+        self.state.has_watcher |= gets_watcher;
+        Ok(AgentOutcome::Obeyed)
+    }
+
+    pub(crate) fn set_forwarding(&mut self, is_forwarding: bool) {
+        if let Some(process) = &mut self.process {
+            process.is_forwarding = is_forwarding;
+        }
     }
 
     pub(crate) fn fence(&mut self) {

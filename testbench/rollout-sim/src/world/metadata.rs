@@ -126,6 +126,7 @@ impl SimWorld {
             served: Some(
                 self.list_in_zookeeper().into_iter().map(|id| ServedReport { id, ..ServedReport::default() }).collect(),
             ),
+            relayed_brokers: self.list_relayed(),
             quorum: Some(QuorumReport {
                 leader,
                 epoch: 1,

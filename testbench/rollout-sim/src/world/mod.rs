@@ -59,6 +59,8 @@ pub(crate) struct SimWorld {
     pub(crate) accepts_pauses: bool,
     /// Whether a second operator is running a command.
     pub(crate) has_busy_colleague: bool,
+    /// Whether one has ever done so. No permit keeps two operators from switching the forwarding agent on and off.
+    pub(crate) has_had_colleague: bool,
     /// How many calls were made, and what happens to those with certain numbers.
     pub(crate) calls: u64,
     pub(crate) call_faults: BTreeMap<u64, CallFault>,
@@ -86,6 +88,7 @@ impl SimWorld {
             random: fastrand::Rng::with_seed(seed),
             accepts_pauses: false,
             has_busy_colleague: false,
+            has_had_colleague: false,
             calls: 0,
             call_faults: BTreeMap::new(),
             late_switches: Vec::new(),
@@ -159,6 +162,17 @@ impl SimWorld {
             .filter(|(_, broker)| broker.registered_mode().is_some_and(|mode| mode != ProcessMode::Kraft))
             .map(|(id, _)| *id)
             .collect()
+    }
+
+    /// The brokers that serve in ZooKeeper mode without migration settings, and lack the forwarding agent.
+    pub(crate) fn list_relayed(&self) -> BTreeSet<i32> {
+        let mut relayed = BTreeSet::new();
+        for (id, broker) in &self.brokers {
+            if broker.is_serving() && broker.mode() == Some(ProcessMode::Plain) && !broker.is_forwarding() {
+                relayed.insert(*id);
+            }
+        }
+        relayed
     }
 
     /// The brokers that have a replica which is not in sync.

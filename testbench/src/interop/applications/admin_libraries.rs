@@ -35,12 +35,11 @@ pub(super) async fn run(run: &ScenarioRun, uses_migration_mode: bool) -> Result<
 
     let migrate = cluster.require("migrate --yes --brokers 0").await?;
     let is_announced = migrate.has_announced(MessageCode::AdminClientsMayFail);
-    run.check("`migrate` warns, unless it is in migration mode", is_announced != uses_migration_mode, &migrate);
+    run.check("`migrate` has no warning, because the brokers forward", !is_announced, &migrate);
     let errors = create_topics(&cluster, "half-way").await?;
-    let is_expected = errors.iter().all(|error| is_announced && error.contains("NOT_CONTROLLER"));
     run.check(
-        "half-way nothing fails unannounced",
-        is_expected,
+        "half-way nothing fails",
+        errors.is_empty(),
         format_args!("{} of {COUNT} fail, first with {:?}", errors.len(), errors.first()),
     );
     cluster.check_works().await

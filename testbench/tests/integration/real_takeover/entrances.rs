@@ -109,6 +109,8 @@ const NOT_CAUSED: &[Code] = &[
     Code::PasswordInClear,
     // Only the whole check applies its rule, which has a table in `checks`.
     Code::RelayOpen,
+    // It needs a broker's Java. Its rule has a table in `checks`, and `rollout-sim` causes it at the takeover.
+    Code::ClientsRelayed,
     // The stand-ins have no OAuth, and its rule has a table in `checks`.
     Code::AudienceUnverified,
     // It needs systemd, so `interop rollout required-zookeeper` causes it.

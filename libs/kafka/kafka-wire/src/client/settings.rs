@@ -8,9 +8,10 @@ use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 
 use self::keys::{
-    ADVERTISED_LISTENERS, AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, ENABLED_MECHANISMS, INTER_BROKER_LISTENER,
-    INTER_BROKER_MECHANISM, INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES, KERBEROS_SERVICE, LISTENERS,
-    MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
+    ADVERTISED_LISTENERS, AUTHORIZER, AUTO_CREATE_TOPICS, CLIENT_AUTH, CONTROL_PLANE, ENABLED_MECHANISMS,
+    INTER_BROKER_LISTENER, INTER_BROKER_MECHANISM, INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES, KERBEROS_SERVICE,
+    LISTENERS, MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP, PROTOCOL_VERSION,
+    SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
@@ -47,6 +48,8 @@ pub mod keys {
     pub const PRINCIPAL_BUILDER: &str = "principal.builder.class";
     /// The class that enforces rights.
     pub const AUTHORIZER: &str = "authorizer.class.name";
+    /// Whether a request for an unknown topic creates it.
+    pub const AUTO_CREATE_TOPICS: &str = "auto.create.topics.enable";
     /// Whether znodes are protected.
     pub const SET_ACL: &str = "zookeeper.set.acl";
     /// Confluent Server's default for new topics.
@@ -56,7 +59,8 @@ pub mod keys {
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const RELEVANT_KEYS: [&str; 21] = [
+const RELEVANT_KEYS: [&str; 22] = [
+    AUTO_CREATE_TOPICS,
     MESSAGE_FORMAT,
     ADVERTISED_LISTENERS,
     LISTENERS,

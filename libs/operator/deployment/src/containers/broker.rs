@@ -20,6 +20,7 @@ use rollout::port::ClientReading;
 use super::pitfalls::{IMAGE_VOLUME, conflicts_with_image_volume};
 use super::{FUNCTIONS, TriedImage};
 use crate::change::{MachineChange, MachineChanger as _, MachineStep, RootShell};
+use crate::forwarding::AgentHost;
 use crate::hosts::broker_files::LogFiles;
 use crate::hosts::counters::{BrokerCounters, assemble_reading, read_metrics};
 use crate::hosts::describe_failure;
@@ -194,6 +195,10 @@ impl ContainerBroker {
     /// The name of its pod or its service.
     pub fn name(&self) -> &str {
         &self.found.machine.host
+    }
+
+    pub(crate) fn reach_agent(&self) -> AgentHost<'_> {
+        AgentHost { found: &self.found, id: self.id, is_in_container: true, java_home: "" }
     }
 
     /// Whether `host` is a name or an address of this container that the next container may not have.

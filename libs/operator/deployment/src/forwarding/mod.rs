@@ -3,6 +3,8 @@
 //!
 //! This program embeds the jar, which `forwarding/build.sh` rebuilds. `attach.sh` gives it orders.
 
+mod answers;
+
 use std::collections::BTreeSet;
 
 use diagnostics::Failure;
@@ -129,7 +131,7 @@ impl AgentHost<'_> {
             }
             _ => self.found.introduce_to(script),
         };
-        let script = script.then(shell_command!("require_process")).then(call);
+        let script = script.then(shell_command!("become_owner")).then(call);
         Ok(parse_answer(&self.found.machine.run(purpose, &script).await?.text("agent-answer")))
     }
 }

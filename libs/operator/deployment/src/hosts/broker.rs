@@ -145,10 +145,7 @@ impl<'a> BrokerHost<'a> {
     }
 
     pub(crate) fn runs_on_zookeeper(&self) -> bool {
-        self.found
-            .process
-            .as_ref()
-            .is_some_and(|process| process.has_old_file || self.config().get("process.roles").is_none())
+        self.found.runs_on_zookeeper()
     }
 
     pub(super) fn locate_starter(&self) -> String {

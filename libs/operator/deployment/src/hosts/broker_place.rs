@@ -11,6 +11,7 @@ use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerState, UnusedFile};
 
 use super::broker::FUNCTIONS;
+use super::watcher::WatcherFiles;
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
 use crate::process_report::{parse_old_process, parse_process};
 use crate::setup::{FILE_NAME, MigrationFile};
@@ -126,10 +127,10 @@ impl<'a> BrokerPlace<'a> {
 
     /// Reads whether the broker runs, and in which mode.
     pub async fn read_state(&self) -> Result<BrokerState, Failure> {
-        let output = self
-            .call("read the broker's state", shell_command!("read_state"))
-            .await
-            .map_err(|failure| self.suggest_other_host(failure))?;
+        let WatcherFiles { unit, script, .. } = WatcherFiles::locate(self.file, self.id);
+        let reading = shell_command!("read_state; emit_presence watcher {}; emit_presence watcher {}", unit, script);
+        let output =
+            self.call("read the broker's state", reading).await.map_err(|failure| self.suggest_other_host(failure))?;
 
         let read = |name| output.bytes(name).map(ConfigFile::new);
         let locate = |path: &str| format!("{}:{path}", self.machine.host);
@@ -192,6 +193,7 @@ impl<'a> BrokerPlace<'a> {
             kraft_file: read("kraft-file"),
             has_original_file: output.has("original-file"),
             has_leftovers: output.has("leftovers"),
+            has_watcher: output.has("watcher"),
             is_running: output.has("running"),
             is_switching: output.has("switching"),
             has_failed: output.has("failed"),

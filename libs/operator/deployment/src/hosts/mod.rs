@@ -8,6 +8,7 @@
 //! - `release_smoke_test` is the slow part of that inspection, and `TriedBrokers` caches it until the broker's restart;
 //! - [`ControllerHost`] inspects a controller's machine, `controller_plan` plans the changes there, and `units` renders
 //!   the services;
+//! - `watcher` reaches a broker's forwarding agent, and plans the service that attaches it after each restart;
 //! - `later_changes` checks what operators have changed since the end of the migration;
 //! - `inspection` parses what the scripts report about any machine.
 //!
@@ -34,6 +35,7 @@ mod switch;
 mod tried_brokers;
 mod units;
 mod update_plan;
+mod watcher;
 
 pub use self::broker::BrokerHost;
 pub use self::broker_place::{BrokerPlace, locate_starter};

@@ -1,4 +1,5 @@
-//! The systemd units of our controller, and those that start Kafka's controller at the hand-over. Pure.
+//! The systemd units of our controller, of the forwarding agent's watcher, and those that start Kafka's controller at the
+//! hand-over. Pure.
 
 use launch::{UnitLine, list_sandbox_lines, render_unit};
 use metadata_core::id::NodeId;
@@ -59,6 +60,23 @@ pub(super) fn render_hand_over_units(id: NodeId, script: &str, trigger: &str) ->
     ]
 }
 
+/// The text of the service that runs the watcher's `script` for broker `id`. Java only lets a process attach that has its
+/// own user and group, which comes first in `groups`. Neither this service nor the broker's depends on the other.
+pub(super) fn render_watcher_unit(id: NodeId, script: &str, user: u32, groups: &[u32]) -> String {
+    let unit = [UnitLine::new("Description", format!("Forwarding agent of broker {id} during its migration to KRaft"))];
+    let mut service = vec![UnitLine::new("User", user)];
+    service.extend(groups.first().map(|group| UnitLine::new("Group", group)));
+    service.extend(groups.iter().skip(1).map(|group| UnitLine::new("SupplementaryGroups", group)));
+    service.extend([
+        UnitLine::new("ExecStart", format!("/bin/sh {script}")),
+        UnitLine::new("Restart", "always"),
+        UnitLine::new("RestartSec", 5),
+        UnitLine::new("NoNewPrivileges", "yes"),
+    ]);
+    let install = [UnitLine::new("WantedBy", "multi-user.target")];
+    render_unit(&[("Unit", &unit), ("Service", &service), ("Install", &install)])
+}
+
 pub(crate) fn kafka_service(id: NodeId) -> String {
     format!("kafka-controller-{id}.service")
 }
@@ -78,7 +96,8 @@ mod tests {
     const KEYS_OF_SYSTEMD_219: &str = "Description Wants After RequiresMountsFor WantedBy PathExists User Environment ExecStart \
         Restart RestartSec RestartPreventExitStatus RemainAfterExit TimeoutStopSec SuccessExitStatus LimitNOFILE UMask \
         NoNewPrivileges CapabilityBoundingSet ProtectSystem ProtectHome PrivateDevices PrivateTmp ReadWriteDirectories \
-        RestrictAddressFamilies SystemCallArchitectures SystemCallFilter SystemCallErrorNumber SyslogIdentifier";
+        RestrictAddressFamilies SystemCallArchitectures SystemCallFilter SystemCallErrorNumber SyslogIdentifier Group \
+        SupplementaryGroups";
 
     #[test]
     fn both_controllers_have_the_sandbox_and_no_unit_needs_a_newer_systemd_than_219() {
@@ -87,7 +106,10 @@ mod tests {
         let sandbox = launch::render_lines(&list_sandbox_lines(&[]));
         assert!(ours.contains(&sandbox) && kafkas.contains(&sandbox));
 
-        let all = [ours, kafkas, render_hand_over_units(NodeId(3000), "/a", "/b").concat()].concat();
+        let watcher = render_watcher_unit(NodeId(1), "/a", 7, &[8, 9]);
+        assert!(watcher.contains("User=7\nGroup=8\nSupplementaryGroups=9\n"), "{watcher}");
+
+        let all = [ours, kafkas, watcher, render_hand_over_units(NodeId(3000), "/a", "/b").concat()].concat();
         for (key, value) in all.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('=')) {
             assert!(KEYS_OF_SYSTEMD_219.split_whitespace().any(|known| known == key), "{key}");
             assert!(value != "strict" && !value.contains('@'), "{key}={value}");

@@ -1,7 +1,7 @@
 //! Implements `rollout`'s trait [`BrokerServers`] for brokers in a StatefulSet.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
-    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
-    UnusedFile,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder,
+    SwitchOutcome, SwitchTarget, UnusedFile,
 };
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -333,6 +333,22 @@ impl BrokerServers for BrokerPods<'_> {
             }
         }
         Ok(Box::new(switch))
+    }
+
+    async fn start_forwarding(&self, id: NodeId, controllers: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {
+        self.read_broker(id).await?.reach_agent().start_forwarding(controllers).await
+    }
+
+    async fn stop_agent(&self, id: NodeId, extent: AgentStop) -> Result<(), Failure> {
+        if !self.take_snapshot().await?.is_running(self.name_pod(id)?) {
+            return Ok(());
+        }
+        self.read_broker(id).await?.reach_agent().switch_off(extent).await
+    }
+
+    /// A pod gets no watcher, because its template would have to change.
+    async fn remove_watcher(&self, _: NodeId) -> Result<(), Failure> {
+        Ok(())
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {

@@ -388,6 +388,10 @@ impl<'a> BrokerPods<'a> {
             let (mut machine, dirs) =
                 found.inspect(new.as_ref().and_then(|converted| converted.as_ref().ok()), &[]).await;
 
+            // This comes after the inspection, because the container may have room for only one more Java.
+            if file.brokers.uses_forwarding_agent() && found.runs_on_zookeeper() {
+                machine.agent_trial = Some(found.broker.reach_agent().run_trial().await);
+            }
             if let Some(Err(error)) = new {
                 machine.faults.push(MachineFault::ConfigRefused(error.to_string()));
             }

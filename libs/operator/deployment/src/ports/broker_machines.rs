@@ -1,5 +1,6 @@
 //! Brokers under systemd, or under the operator's commands.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use async_trait::async_trait;
@@ -10,7 +11,8 @@ use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
 use rollout::broker_file::select_migration_settings;
 use rollout::port::{
-    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder,
+    SwitchOutcome, SwitchTarget,
 };
 use tokio::time::Instant;
 
@@ -104,6 +106,26 @@ impl BrokerServers for BrokerMachines<'_> {
             restart = Err(refusal);
         }
         Ok(Box::new(BrokerSwitch { changer: &*self.changer, restart }))
+    }
+
+    async fn start_forwarding(&self, id: NodeId, controllers: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {
+        let host = BrokerHost::read(&self.setup.file, id).await?;
+        let outcome = host.reach_agent().start_forwarding(controllers).await?;
+        if outcome == AgentOutcome::Obeyed
+            && let Some(change) = host.plan_watcher(controllers).await?
+        {
+            self.changer.apply(change).await?;
+        }
+        Ok(outcome)
+    }
+
+    async fn stop_agent(&self, id: NodeId, extent: AgentStop) -> Result<(), Failure> {
+        BrokerHost::read(&self.setup.file, id).await?.reach_agent().switch_off(extent).await
+    }
+
+    async fn remove_watcher(&self, id: NodeId) -> Result<(), Failure> {
+        let change = BrokerPlace::find(&self.setup.file, id)?.plan_watcher_removal();
+        self.changer.apply(change).await.map(drop)
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {

@@ -70,7 +70,7 @@ impl MigrationFile {
     }
 
     /// The advertised addresses of all controllers for this listener.
-    pub(crate) fn advertised_addresses(&self, listener: &str) -> Vec<String> {
+    pub fn advertised_addresses(&self, listener: &str) -> Vec<String> {
         self.controllers.members().map(|(id, _)| self.advertised_address(listener, id)).collect()
     }
 

@@ -407,6 +407,11 @@ impl BrokerMachine {
         }
     }
 
+    /// Whether it has a process, and that was started in ZooKeeper mode.
+    pub(crate) fn runs_on_zookeeper(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.has_old_file || self.config.get("process.roles").is_none())
+    }
+
     /// Its JAAS file; empty if it has none, or does not run.
     ///
     /// # Errors

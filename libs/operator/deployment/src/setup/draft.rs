@@ -54,6 +54,8 @@ pub struct ControllerDraft<'a> {
     pub listeners: BTreeMap<String, SecurityProtocol>,
     /// What the operator has to know or do, in sentences.
     pub notes: Vec<String>,
+    /// The same, for what matters only if a broker lacks the forwarding agent.
+    pub relay_notes: Vec<String>,
 }
 
 /// How a controller logs in with Kerberos.
@@ -81,6 +83,7 @@ impl<'a> ControllerDraft<'a> {
             authorities: BTreeMap::new(),
             listeners: BTreeMap::new(),
             notes: Vec::new(),
+            relay_notes: Vec::new(),
         };
         draft.add_zookeeper();
         draft.add_listeners();
@@ -216,7 +219,7 @@ impl<'a> ControllerDraft<'a> {
                     keys::FIREWALLED_LISTENERS
                 )
             } else {
-                self.notes.extend(self.broker_settings.translated_address(&name).map(|address| {
+                self.relay_notes.extend(self.broker_settings.translated_address(&name).map(|address| {
                     format!(
                         "clients of {name} reach this broker at {address}. Unless they can reach the controllers' hosts too, add {name} to \
                          [controllers.addresses], as in docs/reference/cli/init.md"
@@ -225,7 +228,7 @@ impl<'a> ControllerDraft<'a> {
                 self.listeners.insert(name, protocol);
                 continue;
             };
-            self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
+            self.relay_notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
         }
 
         if self.broker_settings.has_mtls_at(&inter_broker) && self.broker.get(AUTHORIZER).is_some() {

@@ -195,6 +195,9 @@ pub struct BrokersSection {
     pub release: String,
     /// The folder for the Java agent on their machines. Without it they never get the agent.
     pub agent: Option<String>,
+    /// Whether the forwarding agent must never be attached to them. Their clients are then sent to the relays.
+    #[serde(default)]
+    pub forbid_agent: bool,
     /// Whether they get migration settings first. Then the controllers have no relays.
     #[serde(default)]
     pub migration_mode: bool,
@@ -274,6 +277,11 @@ impl BrokersSection {
     /// The folder of one broker's agent, because brokers may share a machine.
     pub(crate) fn agent_of(&self, id: NodeId) -> Option<String> {
         self.agent.as_ref().map(|folder| format!("{folder}/{id}"))
+    }
+
+    /// Whether they get the forwarding agent before the takeover.
+    pub fn uses_forwarding_agent(&self) -> bool {
+        !self.forbid_agent && !self.migration_mode
     }
 
     /// The machine of this broker, if the file has it.
@@ -662,7 +670,7 @@ config = {}
 {}# Each broker's new files go there. The present ones stay as they are.
 directory = {}
 {}release = {}
-{for_old_releases}{}inter_broker_listener = {}
+{for_old_releases}{}{}inter_broker_listener = {}
 # The controllers relay admin requests for these.
 listeners = {{ {} }}
 
@@ -689,6 +697,7 @@ listeners = {{ {} }}
             quoted(&brokers.directory),
             line("", "java", &brokers.java),
             quoted(&brokers.release),
+            if brokers.forbid_agent { "forbid_agent = true\n" } else { "" },
             if brokers.migration_mode { "migration_mode = true\n" } else { "" },
             quoted(&brokers.inter_broker_listener),
             listeners.join(", "),
@@ -740,6 +749,7 @@ mod tests {
         let mut file = example_file();
         let odd = "a\"\n[controllers]\\\u{1b}\u{7f}é";
         file.brokers.migration_mode = true;
+        file.brokers.forbid_agent = true;
         file.brokers.configs = [(2, "/a".into())].into();
         file.brokers.services = [(10, String::new())].into();
         file.brokers.agent = Some("/opt/agent".into());

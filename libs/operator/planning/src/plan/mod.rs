@@ -15,7 +15,6 @@ use serde::{Serialize, Serializer};
 pub use self::facts::{OperatorChoices, RunbookFacts};
 pub use self::steps::format_minutes;
 pub(crate) use self::steps::{PAUSE_NOTE, RETURN_BROKERS, ROLLBACK, WORST_CASE};
-pub(crate) use rollout::wording::ADMIN_CLIENTS;
 
 /// Everything that is done in a migration. Its texts have code between backticks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

@@ -48,8 +48,13 @@ impl RunbookFacts {
         }
 
         let has_exceptions = self.choices.file.as_ref().is_some_and(|file| !file.controllers.addresses.is_empty());
+        let for_clients = if self.choices.migration_mode || self.are_clients_relayed() {
+            ""
+        } else {
+            ". Clients need none of these ports while their brokers have the forwarding agent"
+        };
         format!(
-            "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers",
+            "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers{for_clients}",
             ports.join(", "),
             port(ControllerPort::Metrics),
             if has_exceptions { ", unless [controllers.addresses] has others" } else { "" }

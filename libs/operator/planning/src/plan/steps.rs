@@ -4,6 +4,7 @@ use diagnostics::Code;
 use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
+use rollout::wording::ADMIN_CLIENTS;
 use rollout::{MigrationRoute, StageName};
 
 use super::{RestartGroup, Runbook, RunbookFacts, RunbookPrerequisite, RunbookStep};
@@ -70,6 +71,17 @@ impl RunbookStep {
 }
 
 impl RunbookFacts {
+    fn uses_forwarding_agent(&self) -> bool {
+        let is_forbidden = self.choices.file.as_ref().is_some_and(|file| file.brokers.forbid_agent);
+        !self.choices.migration_mode && !is_forbidden
+    }
+
+    /// Whether some brokers will send their clients to the controllers.
+    pub(super) fn are_clients_relayed(&self) -> bool {
+        let is_accepted = self.accepted_blockers.contains(&Code::ClientsRelayed);
+        !self.choices.migration_mode && (is_accepted || !self.uses_forwarding_agent())
+    }
+
     fn describe_takeover_impact(&self) -> String {
         if self.accepted_blockers.contains(&Code::NamedUsersOnly) {
             return format!("{TAKEOVER_CLIENT_IMPACT}. As accepted, only named users can then change topics");
@@ -95,7 +107,8 @@ impl RunbookFacts {
         } else {
             "Kafka 4 refuses old clients, which `check` looks for on the brokers' machines"
         };
-        format!("{}. {old_clients}", self.describe_restart_impact())
+        let relayed = if self.are_clients_relayed() { format!(". {ADMIN_CLIENTS}") } else { String::new() };
+        format!("{}. {old_clients}{relayed}", self.describe_restart_impact())
     }
 
     fn list_prerequisites(&self) -> Vec<RunbookPrerequisite> {
@@ -189,11 +202,15 @@ impl RunbookFacts {
                 ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until controllers"))
             });
         } else {
-            let what = "Days before, in working hours: start the controllers, and try the takeover for a minute";
+            let mut what =
+                "Days before, in working hours: start the controllers, and try the takeover for a minute".to_owned();
+            if self.uses_forwarding_agent() {
+                what += ". For that time the forwarding agent of docs/guides/forwarding-agent.md is on in each running broker";
+            }
             steps.push(RunbookStep {
                 clients: self.describe_takeover_impact(),
                 back: format!("it goes back by itself; {back}"),
-                ..RunbookStep::new(what, shell_command!("zk2kraft migrate --trial"))
+                ..RunbookStep::new(&what, shell_command!("zk2kraft migrate --trial"))
             });
         }
         steps
@@ -212,12 +229,16 @@ impl RunbookFacts {
 
     fn plan_takeover(&self) -> RunbookStep {
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
-        let what = "The night: take over. The metadata is copied, and from then on every change goes to ZooKeeper and to the log";
+        let agent =
+            if self.uses_forwarding_agent() { "attach the forwarding agent to each running broker, and " } else { "" };
+        let what = format!(
+            "The night: {agent}take over. The metadata is copied, and from then on every change goes to ZooKeeper and to the log"
+        );
         RunbookStep {
             clients: self.describe_takeover_impact(),
             back: ROLLBACK.to_owned(),
             minutes: copy_minutes,
-            ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
+            ..RunbookStep::new(&what, shell_command!("zk2kraft migrate --until takeover"))
         }
     }
 

@@ -5,7 +5,7 @@ use maud::{Html, html};
 use metadata_core::id::NodeId;
 
 use super::page::{render_inline_code, table};
-use crate::plan::{ADMIN_CLIENTS, PAUSE_NOTE, RestartGroup, Runbook, RunbookStep, WORST_CASE, format_minutes};
+use crate::plan::{PAUSE_NOTE, RestartGroup, Runbook, RunbookStep, WORST_CASE, format_minutes};
 
 pub(super) fn render_runbook(runbook: &Runbook) -> Html {
     let row = |step: &RunbookStep| {
@@ -19,7 +19,7 @@ pub(super) fn render_runbook(runbook: &Runbook) -> Html {
     html! {
         h2 { "What will be done" }
         (table(&["Step", "Command", "What clients notice", "How to go back"], &runbook.steps.iter().map(row).collect::<Vec<_>>()))
-        p { (PAUSE_NOTE) " " (ADMIN_CLIENTS) " " (WORST_CASE) }
+        p { (PAUSE_NOTE) " " (WORST_CASE) }
         @for need in &runbook.needs { div { strong { (need.thing) ": " } (render_inline_code(&need.what)) "." } }
         details { summary { "The order of the restarts" } div.restarts { @for restart in &runbook.restarts { div { (line(restart)) } } } }
     }

@@ -34,6 +34,8 @@ pub struct BrokerState {
     pub has_original_file: bool,
     /// Whether the agent or temporary files are there.
     pub has_leftovers: bool,
+    /// Whether it has the *watcher*, a service that attaches the forwarding agent to each new process of the broker.
+    pub has_watcher: bool,
     /// Whether it has a process.
     pub is_running: bool,
     /// Whether a switch of this run or of another one is running on the machine.
@@ -184,6 +186,28 @@ pub trait PreparedSwitch {
     async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure>;
 }
 
+/// What a running broker has made of the order to forward.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AgentOutcome {
+    /// It has the forwarding agent, and forwards whenever one of our controllers is in charge.
+    Obeyed,
+    /// It can't have the agent, for this reason.
+    Refused(String),
+}
+
+/// How much of the forwarding agent is switched off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AgentStop {
+    /// It goes on with its list of clients, if `check` has begun one.
+    Forwarding,
+    /// The broker gets its former code back.
+    Everything,
+}
+
+fn refuse_agent<T>() -> Result<T, Failure> {
+    Err(Failure::usage("the forwarding agent needs access to the brokers' machines"))
+}
+
 /// The brokers' machines. Every method fails if the machine is not listed, can't be reached, or has another broker.
 #[async_trait(?Send)]
 pub trait BrokerServers {
@@ -218,6 +242,23 @@ pub trait BrokerServers {
         id: NodeId,
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure>;
+
+    /// Attaches the forwarding agent to a broker that runs in ZooKeeper mode, and names our `controllers` to it. If it
+    /// obeys, it also gets the watcher where that is possible. This is never left to the operator. This method and the
+    /// next two are not called for embedded controllers.
+    async fn start_forwarding(&self, _id: NodeId, _controllers: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {
+        refuse_agent()
+    }
+
+    /// Switches the forwarding agent off. A broker that is down, runs in KRaft mode or never had it is not touched.
+    async fn stop_agent(&self, _id: NodeId, _extent: AgentStop) -> Result<(), Failure> {
+        refuse_agent()
+    }
+
+    /// Stops and removes the watcher, if there is one. The agent stays as it is.
+    async fn remove_watcher(&self, _id: NodeId) -> Result<(), Failure> {
+        refuse_agent()
+    }
 
     /// Removes all our copies and files beside a broker that is back on ZooKeeper. Refused while it [is
     /// switched](BrokerState::is_switched).

@@ -59,6 +59,8 @@ pub struct CheckOutcome {
     pub summary: Result<String, Failure>,
     /// Whether a backup would take minutes.
     pub is_large: bool,
+    /// Whether some broker can't or may not have the forwarding agent.
+    pub has_relayed_brokers: bool,
 }
 
 /// Reads the cluster. Each method fails if ZooKeeper can't be reached, or has another cluster.

@@ -19,7 +19,8 @@ mod quorum;
 pub(crate) mod timed;
 
 pub use self::brokers::{
-    BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,
+    SwitchTarget, UnusedFile,
 };
 pub use self::channel::ControlChannel;
 pub use self::clients::{ClientCounters, ClientReading, ErrorCount, FAILED_LOGIN, RefusalLog, RefusedClient};

@@ -215,6 +215,9 @@ impl<'a> BrokerRoll<'a> {
             RollStep::Restart(ids) => ids,
         };
 
+        if self.authority == RollAuthority::OurControllers {
+            self.rollout.attach_before_restart().await;
+        }
         let failure = match self.prepare_turn(&ids, view, watch).await {
             Ok(Some(turn)) => {
                 if let Err(failure) = self.take_turn(turn, watch).await {

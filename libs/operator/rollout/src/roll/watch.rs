@@ -242,6 +242,13 @@ impl<'a> RollWatch<'a> {
             self.warn_of_new_certificates(report);
         }
 
+        // Clients reach a broker as soon as it is registered, long before its replicas are in sync.
+        if *goal == RollGoal::ZooKeeper && matches!(view, ClusterView::Report(_)) {
+            let mut registered = self.awaited.clone();
+            registered.retain(|id| self.members.mode_of(*id) == MemberMode::OnZooKeeper);
+            rollout.attach_after_return(registered).await;
+        }
+
         self.poll_machines(view).await;
         if !self.awaited.is_empty() && self.are_back(view)? {
             self.announce_return(view);

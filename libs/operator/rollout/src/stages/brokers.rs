@@ -73,6 +73,7 @@ impl MigrationStage for BrokersStage {
         }
         let mut roll = BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers);
         let is_limited = !rollout.options.restarts.among.is_empty();
+        let relayed = rollout.list_relayed(&survey.controllers);
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
 
         let preparing = async {
@@ -94,8 +95,14 @@ impl MigrationStage for BrokersStage {
 
         let report = rollout.assess_roll(&RollQuestion::default()).await?;
         let has_migrated = !report.list(RollPlace::is_migrated).is_empty();
-        let has_remaining = !report.list(RollPlace::is_remaining).is_empty();
-        if has_migrated && has_remaining && !rollout.route.uses_migration_mode {
+        let remaining = report.list(RollPlace::is_remaining);
+        let has_remaining = !remaining.is_empty();
+        let is_any_relayed = if rollout.route.uses_agent() {
+            relayed.iter().any(|id| remaining.contains(id))
+        } else {
+            has_remaining && !rollout.route.uses_migration_mode
+        };
+        if has_migrated && is_any_relayed {
             rollout.console.print(ADMIN_CLIENTS);
             rollout.console.announce(MessageCode::AdminClientsMayFail.name());
         }

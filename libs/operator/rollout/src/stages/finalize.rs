@@ -75,6 +75,7 @@ impl MigrationStage for FinalizeStage {
         let accepted = rollout.list_accepted_for_ending();
         rollout.leader.call("the finalization", BULK_WORK, |port| port.finalize(&accepted)).await?;
         rollout.console.print_event("finalized: ZooKeeper is no longer written to");
+        rollout.remove_watchers_or_warn(survey).await;
         Ok(ControlFlow::Continue(()))
     }
 

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use diagnostics::Failure;
 use futures::future::try_join_all;
+use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -87,6 +88,11 @@ impl MigrationStage for FinishStage {
             rollout.console.announce(MessageCode::ReportWritten.name());
         }
 
+        let may_have_watcher = |id: &NodeId| {
+            !rollout.route.has_embedded_controllers
+                && survey.brokers[id].as_ref().ok().is_none_or(|state| state.has_watcher)
+        };
+        rollout.remove_watchers(survey.brokers.keys().copied().filter(may_have_watcher)).await?;
         rollout.tidy_up_brokers(survey).await?;
         let page =
             rollout.cluster.call("the copy of the installed files", WORK, |port| port.save_installation()).await?;

@@ -19,6 +19,7 @@ use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 const IN_CHARGE: &str = "the controllers are in charge, and every change goes to ZooKeeper as well";
 const RESTARTS_FOLLOW: &str =
     "The first broker is then restarted without another question. To stop before that, use `--until takeover`.";
+const AGENT_FOLLOWS: &str = "First the forwarding agent is attached to each running broker, so that clients talk only to brokers: see docs/guides/forwarding-agent.md.";
 const NO_BACKUP: &str = "WARNING: ZooKeeper's metadata is not saved first, because that takes minutes in a cluster of this size: `zk2kraft tool backup` does it";
 
 pub(super) struct TakeoverStage;
@@ -48,15 +49,23 @@ impl MigrationStage for TakeoverStage {
         if rollout.route.uses_migration_mode {
             return Ok(vec!["the controllers take over by themselves".to_owned()]);
         }
-        let is_large = rollout.check_cluster().await?.is_large;
-        let report = rollout.leader.call("the check of the takeover", BULK_WORK, |port| port.check_takeover()).await?;
+        let checked = rollout.check_cluster().await?;
+        let mut report =
+            rollout.leader.call("the check of the takeover", BULK_WORK, |port| port.check_takeover()).await?;
         let ready = format!(
             "{} can be taken over. That restarts no broker, and messages keep flowing; new topics and elections wait while the metadata is copied.",
             counted(report.brokers.len(), "broker")
         );
         let mut lines = vec![ready];
+        if rollout.route.uses_agent() {
+            lines.push(AGENT_FOLLOWS.to_owned());
+            // A broker that forwards serves the clients of every listener, with or without a relay.
+            if !checked.has_relayed_brokers {
+                report.without_controller.clear();
+            }
+        }
         lines.extend(describe_warnings(&report));
-        if is_large {
+        if checked.is_large {
             lines.push(NO_BACKUP.to_owned());
         }
         Ok(lines)
@@ -75,6 +84,10 @@ impl MigrationStage for TakeoverStage {
         let duration = trial_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
         rollout.confirm(&format!("Type yes to take over{duration}:"), "the brokers were not taken over").await?;
         rollout.save_backup().await?;
+        if let Err(failure) = rollout.attach_for_takeover().await {
+            rollout.stop_forwarding().await;
+            return Err(failure);
+        }
 
         rollout.console.print_event("taking over");
         rollout.console.announce(MessageCode::TakingOver.name());
@@ -85,6 +98,9 @@ impl MigrationStage for TakeoverStage {
                 port.take_over(TakeoverRequest { trial_seconds, ..TakeoverRequest::default() })
             })
             .await;
+        if taken.is_err() || trial_seconds.is_some() {
+            rollout.stop_forwarding().await;
+        }
         match &taken {
             Ok(_) if trial_seconds.is_none() => {
                 rollout.console.print_event(IN_CHARGE);
@@ -227,6 +243,7 @@ impl Rollout<'_> {
             }
             // The takeover has failed, or was only a trial.
             if !self.route.uses_migration_mode && !is_under_way(&survey) {
+                self.stop_forwarding().await;
                 return self.start_controllers().await;
             }
             let reason = survey.newest_status().and_then(|status| status.reason.clone());

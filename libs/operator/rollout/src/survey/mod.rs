@@ -39,6 +39,8 @@ pub struct ClusterSurvey {
     /// The brokers in the metadata log, whether our controllers or Kafka's keep that log.
     pub(crate) modes: Option<Result<BrokerModes, Failure>>,
     pub(crate) brokers: BrokerStates,
+    /// The running brokers in ZooKeeper mode that should have the forwarding agent, and don't.
+    pub(crate) lacking_agent: BTreeSet<NodeId>,
 }
 
 impl ClusterSurvey {
@@ -215,7 +217,8 @@ impl Rollout<'_> {
         let in_log = modes.iter().flatten().flat_map(|modes| modes.list(|_| true));
         let unlisted: BTreeSet<_> = in_log.filter(|id| !brokers.contains_key(id)).collect();
         brokers.extend(self.read_brokers(unlisted).await);
-        ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers }
+        let lacking_agent = self.list_lacking_agent(&controllers);
+        ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers, lacking_agent }
     }
 
     /// The accepted findings without `MESSAGES_LOST` and `LISTENER_CHANGED`. The controller would remember those two,

@@ -50,6 +50,7 @@ pub(crate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Clust
         zookeeper: None,
         health: None,
         brokers: BTreeMap::new(),
+        lacking_agent: BTreeSet::new(),
     }
 }
 

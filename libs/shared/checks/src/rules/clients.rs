@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use diagnostics::{Code, MissingFact};
 use kafka_config::kraft_mode::TargetRelease;
+use kafka_wire::client::keys::AUTO_CREATE_TOPICS;
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
@@ -45,6 +46,21 @@ pub const OLDEST_VERSIONS: [(&str, i16); 19] = [
 const RATE_AFTER_A_DAY: f64 = 1e-45;
 
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
+
+/// While a topic is being created, a broker in ZooKeeper mode answers Metadata with error 5, and one in KRaft mode with
+/// error 3 (`AutoTopicCreationManager`). A running broker reports the setting even if it has the default.
+pub(super) fn automatic_topics(facts: &ClusterFacts) -> Vec<Finding> {
+    let cause = "it creates topics automatically. While it does, it will answer UNKNOWN_TOPIC_OR_PARTITION in KRaft mode, in place of \
+                 LEADER_NOT_AVAILABLE, so a consumer of kafkajs fails when it subscribes to a new topic";
+    let remedy = "create such topics before their consumers start, or have those retry `subscribe`";
+    let mut found = Vec::new();
+    for (id, settings) in &facts.brokers.settings {
+        if settings.get(AUTO_CREATE_TOPICS).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            found.push(Finding::new(Code::TopicsAutoCreated, *id, cause, remedy));
+        }
+    }
+    found
+}
 
 pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let counted: Vec<_> =
@@ -295,5 +311,15 @@ mod tests {
         assert!(cause.ends_with("for 3 days:\n  Fetch version 3: 7 at broker 1, from a\\n1"), "{cause}");
         let cause = old_clients(&facts_with(Ok(("Fetch", 3, 1e-300)))).remove(0).cause;
         assert!(cause.ends_with("; none within the last day"), "{cause}");
+    }
+
+    #[test]
+    fn only_a_broker_that_creates_topics_automatically_is_warned_of() {
+        for (value, expected) in [("true", 1), ("TRUE", 1), ("false", 0)] {
+            let mut facts = ClusterFacts::default();
+            let settings = kafka_wire::client::BrokerSettings::of([(AUTO_CREATE_TOPICS, value)]);
+            facts.brokers.settings.insert(NodeId(1), settings);
+            assert_eq!(automatic_topics(&facts).len(), expected, "{value}");
+        }
     }
 }

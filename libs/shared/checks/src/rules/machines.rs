@@ -31,7 +31,7 @@ const FAULTY_RELEASES: [(&[&str], &str); 2] = [
     ),
 ];
 
-fn machine_subject(machine: &MachineFacts) -> FindingSubject {
+pub(super) fn machine_subject(machine: &MachineFacts) -> FindingSubject {
     match machine.broker {
         Some(id) => FindingSubject::of_broker(id, format!("broker {id} ({})", machine.host)),
         None => FindingSubject::Other(format!("machine {}", machine.host)),

@@ -6,6 +6,7 @@ mod broker_settings;
 mod brokers;
 mod clients;
 mod controllers;
+mod forwarding;
 mod machines;
 mod metadata;
 mod neighbours;
@@ -19,6 +20,7 @@ mod zookeeper;
 
 pub use self::broker_files::HOW_TO_RESTORE;
 pub use self::clients::OLDEST_VERSIONS;
+pub use self::forwarding::{list_relayed_brokers, refuse_relayed_brokers};
 pub use self::transactions::OPEN_TRANSACTION_AGE;
 use diagnostics::Code;
 
@@ -93,6 +95,8 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
         (clients::old_clients, Requests, &[Restart]),
         (clients::unsupported_software, Requests, &[Restart]),
         (clients::unknown_clients, Requests, &[Restart]),
+        (clients::automatic_topics, Settings, &[]),
+        (forwarding::relayed_clients, Machines, &[]),
         (brokers::registered_protocol_mismatches, Registrations, &[Start]),
         (brokers::unknown_settings, Settings, &[Takeover, InCharge]),
         (brokers::unreachable_listeners, Registrations, &[]),

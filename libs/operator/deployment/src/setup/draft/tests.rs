@@ -164,7 +164,7 @@ fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() 
         let jaas = JaasSections::new();
         let draft = ControllerDraft::of(&broker, &jaas);
         assert_eq!(
-            (draft.listeners.contains_key("OUT"), draft.notes.concat().contains("clients at OUT")),
+            (draft.listeners.contains_key("OUT"), draft.relay_notes.concat().contains("clients at OUT")),
             (is_relayed, !is_relayed),
             "{text}"
         );
