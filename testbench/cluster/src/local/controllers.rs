@@ -217,10 +217,24 @@ impl TestControllers {
 
     /// Starts one of Kafka's with this file, unless it was started.
     pub fn launch_kafkas(&self, id: NodeId, file: PathBuf) -> Result<(), Failure> {
+        self.launch_kafkas_with(id, file, None)
+    }
+
+    /// The same, with this value of the variable `CLASSPATH`.
+    pub(super) fn launch_kafkas_with(
+        &self,
+        id: NodeId,
+        file: PathBuf,
+        class_path: Option<&str>,
+    ) -> Result<(), Failure> {
         if self.kafkas.borrow().contains_key(&id) {
             return Ok(());
         }
-        let spec = ServerSpec::new(&self.kafka, format!("controller-{id}"), &self.root, Properties::new());
+        let kafka = match class_path {
+            Some(entries) => self.kafka.clone().with_class_path_ahead(entries),
+            None => self.kafka.clone(),
+        };
+        let spec = ServerSpec::new(&kafka, format!("controller-{id}"), &self.root, Properties::new());
         self.kafkas.borrow_mut().insert(id, KafkaServer::launch(ServerSpec { file: Some(file), ..spec })?);
         Ok(())
     }

@@ -20,7 +20,7 @@ const COMMANDS: [(&str, &str); 6] = [
     ("start_old_broker", "{config}"),
     ("start_controller", ""),
     ("stop_controller", ""),
-    ("start_kafka_controller", "{config}"),
+    ("start_kafka_controller", "{config} $CLASSPATH"),
 ];
 const POLL: Duration = Duration::from_millis(20);
 
@@ -98,7 +98,10 @@ impl<'a> TestCluster<'a> {
                 }
                 ("start_controller", _) => self.controllers.launch_ours(NodeId(*server), &[])?,
                 ("stop_controller", _) => self.controllers.kill_ours(NodeId(*server)),
-                ("start_kafka_controller", _) => self.controllers.launch_kafkas(NodeId(*server), config)?,
+                ("start_kafka_controller", _) => {
+                    let class_path = arguments.split_whitespace().nth(1);
+                    self.controllers.launch_kafkas_with(NodeId(*server), config, class_path)?;
+                }
                 // The broker is in that state already.
                 _ => {}
             }

@@ -7,6 +7,7 @@
 mod awaited_topic;
 mod broker_configs;
 mod changed_login;
+mod cold_authorizer;
 mod deleted_controller;
 mod deleted_user;
 mod departed_isr;
@@ -80,6 +81,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("unanswered-rollback", unanswered_rollback::run),
     scenario!("restored-zookeeper", restored_zookeeper::run),
     scenario!("undone-hand-over", undone_hand_over::run),
+    scenario!("cold-authorizer", cold_authorizer::run),
     scenario!("early-dry-run", early_dry_run::run),
     scenario!("permanent-trial", permanent_trial::run),
     scenario!("awaited-topic", awaited_topic::run),

@@ -39,6 +39,8 @@ pub struct KafkaInstallation {
     plugins: Arc<[PathBuf]>,
     /// The option with which its servers get the agent.
     agent: Option<String>,
+    /// Entries that come before its own on the class path, each followed by a colon.
+    class_path_ahead: String,
 }
 
 impl KafkaInstallation {
@@ -67,6 +69,7 @@ impl KafkaInstallation {
             options: Arc::default(),
             plugins: Arc::default(),
             agent: None,
+            class_path_ahead: String::new(),
         })
     }
 
@@ -87,6 +90,12 @@ impl KafkaInstallation {
     #[must_use]
     pub fn with_agent(self, jar: &Path) -> Self {
         Self { agent: Some(format!("-javaagent:{}", jar.display())), ..self }
+    }
+
+    /// The same, with these entries ahead of its jars, where Kafka's scripts put those of the variable `CLASSPATH`.
+    #[must_use]
+    pub fn with_class_path_ahead(self, entries: &str) -> Self {
+        Self { class_path_ahead: format!("{entries}:"), ..self }
     }
 
     /// The jars that were added to it.
@@ -117,7 +126,8 @@ impl KafkaInstallation {
 
     /// Has a server record its classes, unless it has plug-ins or the agent, without which the archive would not fit.
     pub(super) fn record_classes(&self) -> Option<ArchiveRecording> {
-        (self.plugins.is_empty() && self.agent.is_none()).then(|| self.classes.record()).flatten()
+        let is_plain = self.plugins.is_empty() && self.agent.is_none() && self.class_path_ahead.is_empty();
+        is_plain.then(|| self.classes.record()).flatten()
     }
 
     /// The Java arguments for a program, with a quick start and a small heap. `options` come last, so that they take
@@ -135,7 +145,8 @@ impl KafkaInstallation {
         if program == KafkaProgram::Server {
             arguments.extend(self.agent.clone());
         }
-        arguments.extend(quick.chain(options).chain(&["-cp", &self.class_path, class]).map(|&word| word.to_owned()));
+        let class_path = format!("{}{}", self.class_path_ahead, self.class_path);
+        arguments.extend(quick.chain(options).chain(&["-cp", &class_path, class]).map(|&word| word.to_owned()));
         Ok(arguments)
     }
 

@@ -150,7 +150,12 @@ impl<'a> ControllerHost<'a> {
     }
 
     /// Like [`Self::call`], but sets `java_home`, for a command that runs one of the release's tools.
-    async fn call_tool(&self, purpose: &str, java_home: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+    pub(super) async fn call_tool(
+        &self,
+        purpose: &str,
+        java_home: &str,
+        command: ShellCommand,
+    ) -> Result<ScriptOutput, Failure> {
         self.machine.run(purpose, &self.script().with("java_home", java_home).then(command)).await
     }
 

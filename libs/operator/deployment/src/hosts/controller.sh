@@ -131,6 +131,14 @@ try_kafka_controller() {
     as_user grep -s '^Caused by: \|^[a-zA-Z.]*\(Exception\|Error\)' "$scratch/output" | head -n 20 | cut -c 1-300 | emit errors
 }
 
+# Reports what the class in the encoded jar $1 prints if it comes before the release's jars. Of two class paths Java takes the last.
+try_retry_jar() {
+    begin_scratch
+    decode "$1" | write_scratch retry.jar
+    class=org.apache.kafka.common.errors.AuthorizerNotReadyException
+    (run_java "" -cp "$scratch/retry.jar:$release/libs/*" $class) 2>&1 | head -n 20 | emit retry-answer
+}
+
 # Reports the object of a verb, whatever its exit code.
 run_verb() { as_user "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
 

@@ -54,7 +54,7 @@ impl ControllerHost<'_> {
             return ControllerCommands {
                 start: fill(start, &self.own_file()),
                 stop: fill(stop, &self.own_file()),
-                start_kafka: fill(start_kafka, &file.controllers.kafka_file(id)),
+                start_kafka: self.offer_retry_jar(&fill(start_kafka, &file.controllers.kafka_file(id))),
             };
         }
 
@@ -275,6 +275,7 @@ impl ControllerHost<'_> {
         for path in paths {
             steps.push(MachineStep::remove(path).only_if(shell_command!("! grep -qF {} \"$kafka_file\"", path)));
         }
+        steps.extend(self.remove_retry_jar());
         steps.extend(self.remove_services());
         steps.extend(self.remove_kept_files());
         steps.extend(self.remove_program());
@@ -290,6 +291,7 @@ impl ControllerHost<'_> {
         let controllers = &self.file.controllers;
         let data = controllers.data_dir(self.id);
         let mut steps = vec![self.stop_ours()];
+        steps.extend(self.remove_retry_jar());
         steps.extend(self.remove_services());
 
         // The directory is renamed first, so that a half-deleted one can't be mistaken for a log.

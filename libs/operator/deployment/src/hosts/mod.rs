@@ -8,6 +8,7 @@
 //! - `release_smoke_test` is the slow part of that inspection, and `TriedBrokers` caches it until the broker's restart;
 //! - [`ControllerHost`] inspects a controller's machine, `controller_plan` plans the changes there, and `units` renders
 //!   the services;
+//! - `retry_jar` keeps requests from failing while Kafka's controller loads its ACLs;
 //! - `later_changes` checks what operators have changed since the end of the migration;
 //! - `inspection` parses what the scripts report about any machine.
 //!
@@ -30,6 +31,7 @@ mod old_release;
 mod plugin_smoke_test;
 pub(crate) mod refusal_log;
 mod release_smoke_test;
+mod retry_jar;
 mod switch;
 mod tried_brokers;
 mod units;

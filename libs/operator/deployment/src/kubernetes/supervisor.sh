@@ -1,6 +1,8 @@
 # shellcheck shell=bash disable=SC2154
 # Runs zk2kraft's controller while the file `enabled` is there, and Kafka's once the directory is handed over.
 kafka_file=$files/controller-$id.properties
+# The hand-over writes this jar if there is an authorizer. Java ignores it if it is missing.
+export CLASSPATH=$files/zk2kraft-$id-retry.jar${CLASSPATH:+:$CLASSPATH}
 trap 'kill $! 2>/dev/null; wait; exit' TERM
 while true; do
     rm -f /tmp/controller.pid

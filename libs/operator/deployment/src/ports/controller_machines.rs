@@ -161,7 +161,9 @@ impl ControllerServers for ControllerMachines<'_> {
 
     async fn prepare_kafka(&self, id: NodeId, partitions: u64) -> Result<(), Failure> {
         let host = self.find_host(id)?;
-        self.apply(host.plan_kafka_preparation(host.plan_service(partitions).await?)).await
+        let mut service = host.plan_service(partitions).await?;
+        service.extend(host.plan_retry_jar().await?);
+        self.apply(host.plan_kafka_preparation(service)).await
     }
 
     async fn start_kafka(&self, id: NodeId, within: Duration) -> Result<bool, Failure> {
