@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use checks::ClientInventory;
+use checks::{ClientInventory, ClientList};
 use deployment::installation::HoldSearch;
 use deployment::setup::MigrationSetup;
 use diagnostics::{Code, Failure, counted};
@@ -10,7 +10,7 @@ use planning::rehearse::{ActReport, RehearsalReport, rehearse_checked};
 use planning::report::{MigrationReport, PlanOptions, page};
 use preflight::{
     CheckRequest, CheckResults, CheckSummary, MigrationRemains, ZooKeeperSource, check_cluster, find_remains,
-    format_inventory, save_remedies,
+    format_client_csv, format_client_list, format_inventory, save_remedies,
 };
 use rollout::RolloutOptions;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
@@ -38,6 +38,10 @@ pub struct CheckVerbArgs {
     broker_client_config: Option<PathBuf>,
     #[command(flatten)]
     accept: AcceptArgs,
+    /// List each client's software, user and address, and write them into this CSV file. This attaches the forwarding
+    /// agent to the running brokers, and needs zk2kraft.toml
+    #[arg(long, value_name = "FILE")]
+    list_clients: Option<PathBuf>,
     /// Rehearse the migration in memory too, and write the plan into this HTML file. With zk2kraft.toml that is done
     /// anyway, into plan.html
     #[arg(long, value_name = "FILE")]
@@ -93,6 +97,7 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
         broker_configs: args.broker_config.clone(),
         broker_client_config: args.broker_client_config.clone(),
         accepted: args.accept.flag_only(),
+        lists_clients: args.list_clients.is_some(),
     };
 
     if args.from.is_none()
@@ -102,6 +107,11 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
         let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
         if rollout.survey_controllers().await.can_be_undone() == Some(false) {
+            if request.lists_clients {
+                return Err(Failure::usage("the clients can't be listed")
+                    .why("the migration is finalized, and the agent works only in brokers in ZooKeeper mode")
+                    .next("leave out --list-clients"));
+            }
             let survey = rollout.survey().await;
             for line in rollout.describe(&survey) {
                 shell.print_line(line);
@@ -124,6 +134,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         None if has_setup => Some(OutputTarget::begin(Path::new(PLAN), shell)?),
         None => None,
     };
+    let client_file = args.list_clients.as_deref().map(|file| OutputTarget::begin(file, shell)).transpose()?;
     if let Some(settings) = request.zookeeper.read_settings()? {
         print_notes(&settings, shell);
     }
@@ -132,9 +143,11 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
     let check_summary = CheckSummary::of(&results);
     let cluster = &results.cluster;
     let clients = ClientInventory::of(&cluster.facts);
+    let client_list = if request.lists_clients { Some(ClientList::of(&cluster.facts)) } else { None };
 
     let mut lines = results.changes.clone();
     lines.extend(format_inventory(&clients));
+    lines.extend(client_list.iter().flat_map(format_client_list));
     lines.extend_from_slice(&check_summary.lines);
     lines.extend(save_remedies(&results.findings));
     for line in lines {
@@ -145,6 +158,12 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         shell.print_line(format_args!("{} for information only: {place}", counted(check_summary.notes, "note")));
     }
 
+    if let Some((file, list)) = client_file.zip(client_list.as_ref()) {
+        let written = format!("the list of the clients is {file}");
+        file.write(&format_client_csv(list)?, VerbOutcome::done(), shell)?;
+        shell.print_line(written);
+    }
+
     let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
@@ -153,6 +172,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         .field("findings", &results.findings)
         .field("accepted", &check_summary.accepted)
         .field("clients", &clients)
+        .field("client_list", &client_list)
         .field("changes", &results.changes)
         .field("deferred", &results.deferred);
 

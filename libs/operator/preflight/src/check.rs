@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, MigrationProcedure};
 use controller_engine::cluster_check::{self, CheckedCluster, OpenCheck};
 use controller_engine::{describe_controllers, read_client_security};
-use deployment::setup::MigrationSetup;
+use deployment::forwarding::take_census;
+use deployment::setup::{FILE_NAME, MigrationFile, MigrationSetup};
 use diagnostics::{AcceptedFindings, Code, Failure};
 use kafka_config::BrokerConfig;
 use kafka_wire::client::ChannelSecurity;
@@ -36,13 +37,19 @@ pub struct CheckRequest {
     pub broker_client_config: Option<PathBuf>,
     /// The findings that the operator has accepted, beside those in `zk2kraft.toml` and in the controllers' file.
     pub accepted: AcceptedFindings,
+    /// Whether to attach the forwarding agent to the brokers of `setup`, and ask it for their clients.
+    pub lists_clients: bool,
 }
 
 /// Gathers the facts, and applies every rule.
 ///
 /// # Errors
-/// ZooKeeper or a file on this machine can't be read. A blocker is a finding, and not an error.
+/// ZooKeeper or a file on this machine can't be read, or the clients may not be listed. A blocker is a finding, and not
+/// an error.
 pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failure> {
+    if request.lists_clients {
+        require_agent_allowed(request.setup.as_ref().map(|setup| &setup.file))?;
+    }
     let (zookeeper, cluster) = request.gather().await?;
     let security = request.read_security()?;
     let is_live = request.backup_file.is_none();
@@ -62,11 +69,31 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
     if is_live {
         confirm_differences(&zookeeper, request.setup.as_ref(), &mut check.cluster).await?;
     }
+    // Nothing can fail after this, so the operator always learns which brokers have the agent.
+    if request.lists_clients
+        && let Some(setup) = &request.setup
+    {
+        check.cluster.facts.brokers.census = take_census(setup, &check.cluster.facts).await;
+    }
     let CheckedCluster { findings, cluster } = check.finish().await;
 
     let has_file = request.zookeeper.config_file.is_some();
     let (findings, deferred) = defer_file_findings(findings, has_file);
     Ok(CheckResults { zookeeper, cluster, findings, changes, deferred })
+}
+
+/// Refuses to list the clients unless `zk2kraft.toml` is there, and allows the agent.
+fn require_agent_allowed(file: Option<&MigrationFile>) -> Result<(), Failure> {
+    let refusal = Failure::usage("the clients can't be listed");
+    match file {
+        None => Err(refusal
+            .why(format!("that takes an agent in each broker, and only {FILE_NAME} says how to reach their machines"))
+            .next("run `zk2kraft init`, and then this command in the same folder, without flags for ZooKeeper or a backup")),
+        Some(file) if file.brokers.forbid_agent => Err(refusal
+            .why(format!("that takes an agent in each broker, which brokers.forbid_agent in {FILE_NAME} forbids"))
+            .next("remove that line if docs/guides/forwarding-agent.md is acceptable at your site; or leave out --list-clients, and find the clients as docs/guides/kafka-4.md shows")),
+        Some(_) => Ok(()),
+    }
 }
 
 /// Gathers what ZooKeeper, the brokers and their `files` say, and compares the log directories that are on this machine.
@@ -231,6 +258,15 @@ impl CheckResults {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clients_are_listed_only_where_the_file_allows_the_agent() {
+        let mut file = deployment::setup::example_file();
+        assert!(require_agent_allowed(Some(&file)).is_ok());
+        file.brokers.forbid_agent = true;
+        assert!(require_agent_allowed(Some(&file)).is_err());
+        assert!(require_agent_allowed(None).is_err());
+    }
 
     #[test]
     fn what_the_controllers_file_lacks_is_a_finding_only_if_there_is_one() {

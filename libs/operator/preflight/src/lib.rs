@@ -2,6 +2,7 @@
 //! the cluster. What needs no machine is in `controller_engine::cluster_check`, which controllers use too.
 //!
 //! - [`check_cluster`] is the whole check, and [`CheckSummary`] its result in words.
+//! - [`format_client_list`] and [`format_client_csv`] show who runs the clients. On request an agent in each broker finds that out.
 //! - [`write_setup`] writes `zk2kraft.toml` from what the cluster says of itself.
 //! - [`SetupInspector`] checks the cluster for the stages of [`rollout`], and [`FileInspector`] does so without machines.
 //! - [`ZooKeeperSource`] finds a ZooKeeper, and [`backup`] reads one into a file, or from one.
@@ -12,6 +13,7 @@ mod activity;
 pub mod backup;
 mod changes;
 mod check;
+mod client_list;
 mod clients;
 mod discovery;
 mod dynamic_configs;
@@ -34,6 +36,7 @@ pub use controller_engine::cluster_check::{ZooKeeperCluster, ZooKeeperTarget};
 
 pub use self::activity::{StoppedCluster, check_stopped};
 pub use self::check::{CheckRequest, CheckResults, check_cluster, gather};
+pub use self::client_list::{format_client_csv, format_client_list};
 pub use self::clients::format_inventory;
 pub use self::discovery::{SetupOrigin, SetupRequest, WrittenSetup, write_setup};
 pub use self::inspector::{FileInspector, SetupInspector};

@@ -24,7 +24,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use znodes::access_lists::AccessLists;
 use znodes::import::{ImportProblem, ImportWarning};
 
-use crate::{ClientSoftware, FindingSubject};
+use crate::{ClientCensus, ClientSoftware, FindingSubject};
 
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
@@ -319,6 +319,8 @@ pub struct BrokerFacts {
     pub protocols: BTreeMap<NodeId, ProtocolVersion>,
     /// The dynamic `listener.security.protocol.map` of each broker that has one.
     pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
+    /// The clients that the brokers' agents have seen.
+    pub census: ClientCensus,
     /// The brokers' configuration files, as far as they are known.
     pub files: Vec<BrokerFile>,
     /// The groups that each broker coordinates, if they were asked for.

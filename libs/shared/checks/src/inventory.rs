@@ -41,7 +41,11 @@ impl ClientSoftware {
 
     /// Whether it is the Java client of this version of Kafka, which brokers of that version use too.
     pub fn is_java_of(&self, release: &str) -> bool {
-        self.name == "apache-kafka-java" && self.version == release
+        self.is_java() && self.version == release
+    }
+
+    pub(crate) fn is_java(&self) -> bool {
+        self.name == "apache-kafka-java"
     }
 
     /// Its name and version, without the listener.
@@ -107,6 +111,9 @@ impl ClientInventory {
             let Some(id) = machine.broker else { continue };
             let gap = match &machine.requests {
                 Some(Ok(_)) => continue,
+                Some(Err(why)) if facts.brokers.census.has_answer_of(id) => {
+                    format!("software beyond its agent's list, because {why}")
+                }
                 Some(Err(why)) => format!("software, because {why}"),
                 None => "software, which is only read from brokers on ZooKeeper".to_owned(),
             };
@@ -206,7 +213,7 @@ fn list_logins(settings: &BrokerSettings, listener: &str) -> Vec<Option<ClientLo
     settings.list_mechanisms_at(listener).into_iter().map(choose_login).collect()
 }
 
-fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
+pub(crate) fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
     if facts.controllers.target != TargetRelease::Kafka4 {
         return "Kafka 3.9 still supports all clients".to_owned();
     }

@@ -18,6 +18,7 @@
 //! ```
 
 mod accepted_risks;
+mod census;
 mod client_releases;
 mod facts;
 mod finding;
@@ -29,6 +30,7 @@ mod spare_replicas;
 mod throttles;
 
 pub use self::accepted_risks::{AcceptedRisk, list_accepted_risks};
+pub use self::census::{BrokerCensus, ClientCensus, ClientList, ConnectionOrigin, ListedClient, SeenClient};
 pub use self::client_releases::{ClientLogin, Kafka4Support, predict_kafka_4_support};
 pub use self::facts::TransactionFacts;
 pub use self::facts::{ControllerFacts, MigrationProcedure};

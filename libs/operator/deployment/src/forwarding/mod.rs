@@ -3,6 +3,9 @@
 //!
 //! This program embeds the jar, which `forwarding/build.sh` rebuilds. `attach.sh` gives it orders.
 
+mod census;
+mod census_answer;
+
 use std::collections::BTreeSet;
 
 use diagnostics::Failure;
@@ -11,6 +14,7 @@ use metadata_core::foreign_text::{ShellCommand, excerpt};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
+pub use self::census::take_census;
 use crate::machine::{ShellScript, encode};
 use crate::setup::BrokerMachine;
 

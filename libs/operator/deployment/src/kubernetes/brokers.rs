@@ -89,7 +89,7 @@ impl<'a> BrokerPods<'a> {
         })
     }
 
-    pub(super) async fn read_broker(&self, id: NodeId) -> Result<ContainerBroker, Failure> {
+    pub(crate) async fn read_broker(&self, id: NodeId) -> Result<ContainerBroker, Failure> {
         let broker = ContainerBroker::read(self.section.reach_pod(self.name_pod(id)?)?).await?;
         if broker.cluster != self.setup.file.cluster {
             return Err(self.setup.file.wrong_cluster_failure(&broker.cluster, broker.name()));

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use diagnostics::{Code, MissingFact};
 use kafka_config::kraft_mode::TargetRelease;
-use metadata_core::foreign_text::PrintableText;
+use metadata_core::foreign_text::{PrintableText, abbreviate_list};
 use metadata_core::id::NodeId;
 
 use crate::inventory::{find_refusal, predict_logins, sum_connections};
-use crate::{ClusterFacts, Finding, FindingSubject, Kafka4Support, RequestCount, RequestCounts};
+use crate::{ClientSoftware, ClusterFacts, Finding, FindingSubject, Kafka4Support, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
 /// `testbench/conformance/tests/integration/config_defs.rs` checks the table against both releases.
@@ -46,19 +46,35 @@ const RATE_AFTER_A_DAY: f64 = 1e-45;
 
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
 
+/// How many users and addresses a finding names for one kind of software.
+const OWNERS_NAMED_MAX: usize = 5;
+
+/// The users and addresses of each kind of software.
+type SoftwareOwners<'a> = BTreeMap<&'a ClientSoftware, BTreeSet<String>>;
+
+/// A sentence for the beginning of a remedy, unless the clients were listed already.
+fn advise_listing(facts: &ClusterFacts) -> &'static str {
+    if facts.brokers.census.answers.is_empty() {
+        "`zk2kraft check --list-clients clients.csv` shows each client's software, user and address. Then "
+    } else {
+        ""
+    }
+}
+
 pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let counted: Vec<_> =
         list_request_counts(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
     let Some(shortest_uptime) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
     let period = describe_period(shortest_uptime);
     let subject = || FindingSubject::Other("the clients".to_owned());
+    let listing = advise_listing(facts);
 
     let mut found = Vec::new();
     // Each request has a finding of its own, because it is accepted by its name.
-    for (request, lines) in list_refused(&counted) {
+    for (request, lines) in list_refused(&counted, &facts.brokers.census.list_owners()) {
         let cause = format!("Kafka 4 refuses these requests, which the brokers have counted for {period}:{lines}");
         let remedy = format!(
-            "upgrade these clients, or raise the version that they are set to. A broker keeps its counts until it is restarted, so accept \
+            "{listing}upgrade these clients, or raise the version that they are set to. A broker keeps its counts until it is restarted, so accept \
              this once you have found every sender, including jobs that run rarely, and the counts no longer grow; {GO_TO_3_9}"
         );
         found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy).accepted_for([request]));
@@ -84,33 +100,44 @@ pub(super) fn unsupported_software(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.controllers.target != TargetRelease::Kafka4 {
         return found;
     }
-    for (software, connections) in sum_connections(facts) {
+    let listing = advise_listing(facts);
+    let connections = sum_connections(facts);
+    let owners = facts.brokers.census.list_owners();
+    for software in BTreeSet::from_iter(connections.keys().chain(owners.keys()).copied()) {
         let predictions = predict_logins(software, facts);
         let Some(Kafka4Support::Refused { reason, remedy: upgrade }) = find_refusal(&predictions) else { continue };
         let mut cause = format!("it would fail with Kafka 4, because {reason}");
         if predictions.iter().any(|(_, support)| !matches!(support, Kafka4Support::Refused { .. })) {
             cause += ". The listener has other logins too, and the brokers don't show which one it uses";
         }
-        if connections == 0 {
+        if connections.get(software) == Some(&0) {
             cause += ". It is not connected now, and may be a scheduled job";
         }
+        let affected = Vec::from_iter(owners.get(software).into_iter().flatten().cloned());
+        if !affected.is_empty() {
+            cause += &format!(". It is run by {}", abbreviate_list(&affected, OWNERS_NAMED_MAX, affected.len()));
+        }
         let remedy = format!(
-            "{upgrade}. A broker remembers the old name until it is restarted, so accept this once you have upgraded every program that uses it, including jobs; {GO_TO_3_9}"
+            "{listing}{upgrade}. A broker remembers the old name until it is restarted, so accept this once you have upgraded every program that uses it, including jobs; {GO_TO_3_9}"
         );
         let finding = Finding::new(Code::ClientUnsupported, FindingSubject::Other(software.to_string()), cause, remedy);
-        found.push(finding.accepted_for([format!("{}-{}", software.name, software.version)]));
+        found.push(Finding { affected, ..finding.accepted_for([format!("{}-{}", software.name, software.version)]) });
     }
     found
 }
 
 pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
+    let listing = advise_listing(facts);
     let remedy = format!(
-        "give it the variable JMX_PORT, which takes a restart, or look at its metrics yourself as docs/guides/troubleshooting.md shows; {GO_TO_3_9}"
+        "{listing}to learn the versions of its clients' requests, give it the variable JMX_PORT, which takes a restart, or look at its metrics yourself as docs/guides/troubleshooting.md shows; {GO_TO_3_9}"
     );
     let mut found = Vec::new();
     for (id, counts) in list_request_counts(facts) {
         if let Err(missing) = counts {
-            let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {missing}");
+            let mut cause = format!("it is not known whether it has clients that Kafka 4 refuses: {missing}");
+            if facts.brokers.census.has_answer_of(id) {
+                cause += ". Its agent lists the clients' software, but not the versions of their requests, and any client can be set to an old one";
+            }
             found.push(Finding::new(Code::ClientsUnknown, id, cause, &remedy));
         }
     }
@@ -156,11 +183,23 @@ impl VersionUse<'_> {
         let age = if self.is_recent { "" } else { "; none within the last day" };
         format!("{} at {place}, from {}{age}", self.count, PrintableText(senders))
     }
+
+    /// A line for each of the senders whose users and addresses are known.
+    fn name_owners(&self, owners: &SoftwareOwners<'_>) -> String {
+        let mut lines = String::new();
+        for (software, names) in owners {
+            if self.senders.contains(software.describe().as_str()) {
+                let names = abbreviate_list(names, OWNERS_NAMED_MAX, names.len());
+                lines += &format!("\n    {} is run by {}", PrintableText(software), PrintableText(names));
+            }
+        }
+        lines
+    }
 }
 
 /// By the name of each request, a line of text for each of its versions that was counted, and that Kafka 4 refuses. An
 /// old count weighs as much as a new one, because it may be that of a weekly job.
-fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)]) -> BTreeMap<&'a str, String> {
+fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], owners: &SoftwareOwners<'_>) -> BTreeMap<&'a str, String> {
     let mut all = BTreeMap::<_, VersionUse<'_>>::new();
     for (id, counts) in counted {
         for ((request, version), RequestCount { count, rate, software }) in &counts.by_version {
@@ -178,7 +217,8 @@ fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)]) -> BTreeMap<&'a str
 
     let mut lines = BTreeMap::<_, String>::new();
     for ((request, version), used) in all {
-        *lines.entry(request).or_default() += &format!("\n  {request} version {version}: {}", used.describe());
+        *lines.entry(request).or_default() +=
+            &format!("\n  {request} version {version}: {}{}", used.describe(), used.name_owners(owners));
     }
     lines
 }
