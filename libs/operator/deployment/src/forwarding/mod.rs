@@ -4,6 +4,8 @@
 //! This program embeds the jar, which `forwarding/build.sh` rebuilds. `attach.sh` gives it orders.
 
 mod answers;
+mod census;
+mod census_answer;
 
 use std::collections::BTreeSet;
 
@@ -13,6 +15,7 @@ use metadata_core::foreign_text::{ShellCommand, excerpt};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
+pub use self::census::take_census;
 use crate::machine::{ShellScript, encode};
 use crate::setup::BrokerMachine;
 
