@@ -189,7 +189,20 @@ impl TestedRelease {
             artifacts.push(of_kafka("kafka-shell"));
         }
         artifacts.push(MavenArtifact::new("org.slf4j", "slf4j-reload4j", "1.7.36"));
+        if let Some(version) = self.missing_javassist() {
+            artifacts.push(MavenArtifact::new("org.javassist", "javassist", version));
+        }
         artifacts
+    }
+
+    /// The forwarding agent needs Javassist, which each of Apache's archives has. For these releases the artifacts above
+    /// don't depend on it. The versions are those in each release's `LICENSE-binary`.
+    const fn missing_javassist(self) -> Option<&'static str> {
+        match self {
+            Self::V3_0 | Self::V3_1 | Self::V3_2 | Self::V3_3 => Some("3.27.0-GA"),
+            Self::V3_4 | Self::V3_5 => Some("3.29.2-GA"),
+            _ => None,
+        }
     }
 
     /// The program's main class in this release, or `None` if it does not exist there.
