@@ -21,6 +21,12 @@ const ONLINE: &[(&str, &str)] = &[
     ("oauth", "--few-changes --login oauth"),
 ];
 
+/// The scenarios of `interop kinds` that the proof also runs from these releases.
+const FROM_OLDER_RELEASES: [(&str, &[&str]); 2] = [
+    ("forwarding-agent", &["2.8", "3.0", "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7", "3.8"]),
+    ("unnoticed", &["2.8"]),
+];
+
 /// Neighbours in the catalog of `interop rollout` share their clusters, so they run in groups. Each has a name and its
 /// first case, and ends where the next begins. So a new case changes only the group that it joins.
 const ROLLOUT_GROUPS: [(&str, &str); 6] = [
@@ -51,6 +57,12 @@ fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
     list.add("interop::configurations", "interop configurations --quick", check_part);
     for (name, flags) in ONLINE {
         list.add_shipped(&format!("interop::online::{name}"), &format!("interop online {flags}"), check_part);
+    }
+    for (scenario, releases) in FROM_OLDER_RELEASES {
+        for release in releases {
+            let name = format!("interop::kinds::{scenario}-from-{release}");
+            list.add_shipped(&name, &format!("interop kinds {scenario} --from {release}"), check_part);
+        }
     }
     add_rollout_groups(list)?;
     list.add("interop::kafka-tests::kraft-mode", "interop kafka-tests --quick", check_part);

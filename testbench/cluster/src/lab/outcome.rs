@@ -54,6 +54,17 @@ impl RolloutSite<'_> {
         Ok(())
     }
 
+    /// Checks that each of these brokers has the service that attaches the forwarding agent to a new process.
+    pub async fn check_agent_services(&self, brokers: &[i32]) -> Result<(), Failure> {
+        let mut states = Vec::new();
+        for id in brokers {
+            states.push(self.broker(*id).run(&format!("systemctl is-active zk2kraft-forwarding-{id} || true")).await?);
+        }
+        let promise = format!("the brokers {brokers:?} have a service for the forwarding agent");
+        self.run.check(&promise, states.iter().all(|state| state == "active"), states.join(", "));
+        Ok(())
+    }
+
     /// How many of Kafka's controllers run.
     pub async fn count_kafka_controllers(&self) -> Result<usize, Failure> {
         Ok(self.list_kafka_controllers().await?.iter().filter(|processes| !processes.is_empty()).count())
@@ -87,12 +98,13 @@ impl RolloutSite<'_> {
         missing
     }
 
-    /// Checks that no machine has a process or a file of zk2kraft, or a file with one of these names.
+    /// Checks that no machine has a process, a service for the agent or a file of zk2kraft, or a file with one of these names.
     async fn check_is_removed(&self, names: &[&str]) -> Result<(), Failure> {
         let names: String = names.iter().map(|name| format!(" -o -name '{name}'")).collect();
         // Kafka keeps the folders of a deleted topic for a minute.
         let script = format!(
-            "find /etc /opt /usr/local /var/lib/kafka* -name '*zk2kraft*' ! -name '*-delete'{names} || true; pgrep --list-full zk2kraft || true"
+            "find /etc /opt /usr/local /var/lib/kafka* -name '*zk2kraft*' ! -name '*-delete'{names} || true; pgrep --list-full zk2kraft || true; \
+             systemctl list-units --plain --no-legend 'zk2kraft-forwarding-*'"
         );
         let mut left = Vec::new();
         for host in self.cluster.layout.hosts() {

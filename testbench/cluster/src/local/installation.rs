@@ -63,6 +63,11 @@ impl TestCluster<'_> {
         self.run.folder.join("zk2kraft.toml")
     }
 
+    /// Whether its setup is [`crate::ClusterSetup::relaying_clients`].
+    pub fn relays_clients(&self) -> bool {
+        self.setup.forbids_agent
+    }
+
     /// The words of `init` for this cluster, without `--yes`.
     pub fn init_words(&self) -> String {
         let words = shell_command!(
@@ -90,6 +95,10 @@ impl TestCluster<'_> {
         self.edit_file("\n[settings]", &format!("\n{}[settings]", self.describe_commands()))?;
         for (key, value) in controllers.settings.iter().filter(|(key, value)| first.settings.get(key) != Some(value)) {
             self.set_in_file(&format!("\"{key}\""), value.into())?;
+        }
+        if self.relays_clients() {
+            self.edit_file("\n[brokers]\n", "\n[brokers]\nforbid_agent = true\n")?;
+            self.accept("CLIENTS_RELAYED:*")?;
         }
         // Most scenarios have too few brokers for a replica to spare.
         if !self.setup.demands_spare_replicas {

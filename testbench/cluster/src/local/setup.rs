@@ -16,6 +16,7 @@ pub struct ClusterSetup {
     pub(super) has_jmx: bool,
     pub(super) demands_spare_replicas: bool,
     pub(super) uses_migration_mode: bool,
+    pub(super) forbids_agent: bool,
     pub(super) release: Option<TestedRelease>,
     pub(super) target: Option<TestedRelease>,
     pub(super) java: Vec<String>,
@@ -75,6 +76,11 @@ impl ClusterSetup {
     /// They get Kafka's migration settings first.
     pub fn migration_mode(self) -> Self {
         Self { uses_migration_mode: true, ..self }
+    }
+
+    /// An operator who forbids the forwarding agent, and accepts that the controllers relay for the clients.
+    pub fn relaying_clients(self) -> Self {
+        Self { forbids_agent: true, ..self }
     }
 
     /// Java options for the programs of both releases.

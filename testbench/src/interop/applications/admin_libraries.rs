@@ -1,7 +1,8 @@
-//! kafkajs creates topics half-way. It may fail only in the way that `migrate` announces, and in migration mode not at all.
+//! kafkajs creates topics half-way. With the relay it may fail only as `migrate` announces, and in migration mode not at all.
 
 use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, ScenarioRun, TestCluster};
 use diagnostics::Failure;
+use testbed::kafka::packages::KAFKAJS;
 use tokio::process::Command;
 
 use super::programs::RunningApplication;
@@ -25,9 +26,10 @@ async fn create_topics(cluster: &TestCluster<'_>, prefix: &str) -> Result<Vec<St
 }
 
 pub(super) async fn run(run: &ScenarioRun, uses_migration_mode: bool) -> Result<(), Failure> {
-    run.run_shell("npm install --no-audit --no-fund --prefix . kafkajs@2.2.4")?;
+    run.run_shell(&format!("npm install --no-audit --no-fund --prefix . {KAFKAJS}"))?;
     let setup = ClusterSetup::brokers(3);
-    let cluster = TestCluster::start(run, if uses_migration_mode { setup.migration_mode() } else { setup }).await?;
+    let setup = if uses_migration_mode { setup.migration_mode() } else { setup.relaying_clients() };
+    let cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 2]], 10).await?;
     cluster.take_over().await?;
     let errors = create_topics(&cluster, "taken-over").await?;

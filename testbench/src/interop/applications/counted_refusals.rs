@@ -33,7 +33,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate_broker(0, "").await?;
     check_nothing_is_counted(&cluster, "for the brokers and for `migrate`").await;
 
-    run.step("the new broker forwards a request with a dropped config, and the controller itself gets an invalid one");
+    run.step("the new broker forwards a request with a dropped config, and the old broker an invalid one");
     let forwarded = cluster.client.ask(0, &request_topic("old", "message.downconversion.enable", "true"), 5).await?;
     check_codes(forwarded.topics.iter().map(|topic| topic.error_code))?;
     cluster.client.ask_controller(1, &request_topic("invalid", "retention.ms", "soon"), 5).await?;

@@ -53,7 +53,8 @@ async fn ask_every_node(cluster: &TestCluster<'_>) -> Result<(NodeAnswers, bool)
 }
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let cluster = TestCluster::start(run, with_coordinators(2).broker_setting("log.retention.hours", "77")).await?;
+    let setup = with_coordinators(2).relaying_clients().broker_setting("log.retention.hours", "77");
+    let cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     let mut consumers = Vec::new();
     // Each broker coordinates one of them.

@@ -21,8 +21,8 @@ const GONE: usize = 3;
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// The warnings that a healthy cluster of the test bench gets too, for example because its logs are in a temporary folder.
-const OF_HEALTHY_CLUSTER: [&str; 4] =
-    ["LOG_DIRECTORY_VOLATILE", "MONITORING_CHANGES", "NOT_CHECKED", "SESSION_CHANGES"];
+const OF_HEALTHY_CLUSTER: [&str; 5] =
+    ["LOG_DIRECTORY_VOLATILE", "MONITORING_CHANGES", "NOT_CHECKED", "SESSION_CHANGES", "TOPICS_AUTO_CREATED"];
 
 async fn delete_topic(cluster: &TestCluster<'_>, name: &str) -> Result<(), Failure> {
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(name)]);

@@ -1,5 +1,5 @@
 //! Admin clients create topics, add partitions and delete topics while some brokers run in KRaft mode and the others
-//! don't.
+//! don't. The forwarding agent is forbidden, so the controller is listed as a broker.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,7 +34,7 @@ const ANNOUNCED: [&str; 3] = ["NOT_CONTROLLER", "not the correct controller", "N
 
 /// A client drops its connection to a node that one of the brokers does not list.
 pub(super) async fn compare_nodes(run: &ScenarioRun) -> Result<(), Failure> {
-    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3).relaying_clients()).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.migrate_broker(0, "").await?;
     let first = cluster.require_leader().await?;
@@ -77,7 +77,7 @@ async fn check_nodes(cluster: &TestCluster<'_>, promise: &str, are_expected: imp
 
 /// Measures whenever one of `stops` of these many brokers run in KRaft mode.
 pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[i32]) -> Result<(), Failure> {
-    let cluster = TestCluster::start(run, ClusterSetup::brokers(brokers.into())).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(brokers.into()).relaying_clients()).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 2]], 10).await?;
     cluster.take_over().await?;
     let programs = ClientPrograms::new(&cluster);

@@ -14,7 +14,7 @@ const CHANGES: [(&str, &str); 4] = [
 ];
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).relaying_clients()).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     let before = ask_controller(&cluster).await?;
     cluster.take_over().await?;

@@ -20,6 +20,7 @@ const MOMENT: Duration = Duration::from_millis(700);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(2)
+        .relaying_clients()
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .broker_setting("super.users", "User:ANONYMOUS");
     let cluster = TestCluster::start(run, setup).await?;

@@ -20,6 +20,7 @@ const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(2)
+        .relaying_clients()
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .broker_setting("allow.everyone.if.no.acl.found", "true");
     let cluster = TestCluster::start(run, setup).await?;

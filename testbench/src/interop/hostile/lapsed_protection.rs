@@ -9,7 +9,8 @@ use testbed::kafka::{KafkaConnection, topic_name};
 const SETTING: &str = "delete.topic.enable";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).broker_setting(SETTING, "false")).await?;
+    let mut cluster =
+        TestCluster::start(run, ClusterSetup::brokers(2).relaying_clients().broker_setting(SETTING, "false")).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     cluster.migrate("--until controllers").await?;
     cluster.controllers.unset(SETTING)?;

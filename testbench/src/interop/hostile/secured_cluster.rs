@@ -37,6 +37,7 @@ impl<'a> SecuredCluster<'a> {
         let protocols = "PLAINTEXT:PLAINTEXT,INTERNAL:SASL_PLAINTEXT,CLIENTS:SASL_PLAINTEXT";
         // The fixture itself uses the listener without a login.
         let setup = ClusterSetup::brokers(2)
+            .relaying_clients()
             .listener("INTERNAL")
             .listener("CLIENTS")
             .broker_setting("listener.security.protocol.map", protocols)

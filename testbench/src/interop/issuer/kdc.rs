@@ -133,7 +133,7 @@ impl TestKdc {
         properties.set("java.security.krb5.conf", format!("{at}/krb5.conf"));
     }
 
-    pub(super) fn client(&self, user: &str) -> Properties {
+    pub(in crate::interop) fn client(&self, user: &str) -> Properties {
         let mut properties = Properties::new();
         self.set_login("sasl.jaas.config", user, &mut properties);
         properties

@@ -17,8 +17,12 @@ pub(super) fn plain_logins() -> String {
 
 /// Two brokers with ACLs, which log in at each other.
 pub(super) fn usual_setup(release: TestedRelease, zookeeper: ZooKeeperRelease) -> ClusterSetup {
-    brokers_for_clients(2, release)
-        .zookeeper(zookeeper)
+    with_logins_between_brokers(brokers_for_clients(2, release).zookeeper(zookeeper))
+}
+
+/// The setup must have [`SASL_LISTENER`].
+pub(super) fn with_logins_between_brokers(setup: ClusterSetup) -> ClusterSetup {
+    setup
         .broker_setting("inter.broker.listener.name", SASL_LISTENER)
         .broker_setting("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512")
         .broker_setting("sasl.mechanism.inter.broker.protocol", "PLAIN")
@@ -56,13 +60,13 @@ impl<'a> ClusterInUse<'a> {
     /// Types a command, and checks in the stage that it leads to who can change what.
     pub(super) async fn enter(&mut self, stage: &str, words: &str) -> Result<(), Failure> {
         self.cluster.require(words).await?;
-        self.users.check_rights(self.cluster.run, stage).await;
+        self.users.check_rights(&self.cluster, stage).await;
         self.workload.check_running()
     }
 
     /// Goes on until one of the two brokers runs in KRaft mode.
     pub(super) async fn go_half_way(&mut self) -> Result<(), Failure> {
-        self.users.check_rights(self.cluster.run, "on ZooKeeper").await;
+        self.users.check_rights(&self.cluster, "on ZooKeeper").await;
         self.cluster.take_broker_starts();
         self.enter("after the takeover", "migrate --yes --until takeover").await?;
         self.enter("half-way", "migrate --yes --brokers 0").await

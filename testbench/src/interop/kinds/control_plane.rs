@@ -1,6 +1,6 @@
 //! Brokers that look for their controller at `control.plane.listener.name`.
 
-use cluster::{ClusterSetup, HOSTS, ScenarioRun};
+use cluster::{ClusterSetup, HOSTS, ScenarioRun, TestCluster};
 use diagnostics::Failure;
 use testbed::kafka::Properties;
 
@@ -52,9 +52,9 @@ pub(super) fn add_listener_with_kerberos(kdc: &TestKdc, setup: ClusterSetup) -> 
 }
 
 /// What the operator does after `init` for a listener with Kerberos.
-pub(super) fn issue_keytabs(kdc: &TestKdc, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
+pub(super) fn issue_keytabs(kdc: &TestKdc, cluster: &TestCluster<'_>) -> Result<(), Failure> {
     for host in HOSTS {
-        kdc.add_server(host, &in_use.cluster.run.folder.join(format!("secrets/{host}.keytab")))?;
+        kdc.add_server(host, &cluster.run.folder.join(format!("secrets/{host}.keytab")))?;
     }
-    kdc.name_realm_in(&in_use.cluster)
+    kdc.name_realm_in(cluster)
 }

@@ -5,12 +5,15 @@
 mod cluster_in_use;
 mod control_plane;
 mod custom_controller;
+mod forwarding_agent;
 mod library;
+mod listed_nodes;
 mod old_release;
 mod plugins;
 mod rights;
 mod translated;
 mod tutorial;
+mod unnoticed;
 
 use self::plugins::PluginClasses;
 use super::scenario::{ScenarioCatalog, scenario};
@@ -27,6 +30,8 @@ pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
         scenario!("custom-controller", custom_controller::run),
         scenario!("custom-controller-goes-back", custom_controller::go_back),
         scenario!("tutorial", tutorial::run),
+        scenario!("forwarding-agent", forwarding_agent::run),
+        scenario!("unnoticed", unnoticed::run),
     ],
     sample: &["own-authorizer"],
 };

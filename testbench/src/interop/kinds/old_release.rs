@@ -31,7 +31,7 @@ pub(super) async fn run_with_kerberos(run: &ScenarioRun) -> Result<(), Failure> 
     let kdc = TestKdc::start(&run.lab.create_folder("kdc")?).await?;
     let setup = control_plane::add_listener_with_kerberos(&kdc, describe_cluster(ZooKeeperRelease::V3_5));
     let in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
-    control_plane::issue_keytabs(&kdc, &in_use)?;
+    control_plane::issue_keytabs(&kdc, &in_use.cluster)?;
 
     in_use.cluster.edit_file("\nagent = ", "\n# agent = ")?;
     let check = in_use.check().await?;

@@ -66,7 +66,7 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
         PluginClasses::OwnBuilder => ZooKeeperRelease::V3_6,
         PluginClasses::OpaAndBuilder => ZooKeeperRelease::V3_8,
     };
-    let setup = usual_setup(run.from, zookeeper).broker_settings(&settings).plugins(&jars);
+    let setup = usual_setup(run.from, zookeeper).relaying_clients().broker_settings(&settings).plugins(&jars);
     let mut balancer = LoadBalancer::default();
     let mut in_use;
     if classes == PluginClasses::OwnAuthorizer {

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use cluster::{FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, holds_within};
+use cluster::{FIRST_CONTROLLER, REACTION_MAX, TestCluster, holds_within};
 use diagnostics::Failure;
 use kafka_config::split_address;
 use kafka_protocol::ResponseError;
@@ -28,7 +28,7 @@ const SASL_PLAINTEXT: i16 = 2;
 
 /// The users of a listener with PLAIN.
 pub(super) struct PlainLogins {
-    /// The last broker's address there. It is restarted last, and lists the controller until then.
+    /// The last broker's address there. It is restarted last, and without the agent lists the controller until then.
     bootstrap: ListenerEndpoint,
     /// The login of a user who may do everything.
     pub(super) admin: &'static str,
@@ -125,8 +125,9 @@ impl PlainLogins {
     }
 
     /// Checks both kinds of users in this stage.
-    pub(super) async fn check_rights(&self, run: &ScenarioRun, stage: &str) {
+    pub(super) async fn check_rights(&self, cluster: &TestCluster<'_>, stage: &str) {
         use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
+        let run = cluster.run;
         let mut nodes = BTreeMap::new();
         let mut served = Vec::new();
         let is_served = holds_within(REACTION_MAX, async || {
@@ -136,9 +137,9 @@ impl PlainLogins {
             for (id, node) in &nodes {
                 served.extend((self.create_topic(node, self.admin).await == Some(0)).then_some(*id));
             }
-            // Beside our controller, the broker in KRaft mode must forward it.
-            served.contains(&controller)
-                && (stage != "half-way" || (served.contains(&0) && controller >= FIRST_CONTROLLER))
+            // Half-way the broker in KRaft mode must forward it too, and our controller is only named without the agent.
+            let is_named_rightly = (controller >= FIRST_CONTROLLER) == cluster.relays_clients();
+            served.contains(&controller) && (stage != "half-way" || (served.contains(&0) && is_named_rightly))
         })
         .await;
         let seen = format!("at {served:?} of {:?}", Vec::from_iter(nodes.keys()));

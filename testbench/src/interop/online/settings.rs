@@ -37,9 +37,9 @@ const CHANGES_PER_SECOND: u64 = 10;
 const LOOKS_MAX: u32 = 20;
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
-/// After this time, a change that was not acknowledged has taken effect or never will. It is twice the timeout between
-/// brokers and controllers.
-const LATEST_EFFECT: Duration = Duration::from_secs(60);
+/// After this time, a change that was not acknowledged has taken effect or never will. A broker keeps forwarding it
+/// for a minute, and its last try may take half a minute.
+const LATEST_EFFECT: Duration = Duration::from_secs(90);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum ChurnedSetting {

@@ -17,8 +17,7 @@ pub(crate) struct ScenarioOptions {
     #[arg(value_name = "NAME")]
     pub(super) names: Vec<String>,
 
-    /// The release of brokers on ZooKeeper, 2.8 to 3.4 or 3.9. Scenarios with migration settings need 3.9 [default:
-    /// 3.9]
+    /// The release of brokers on ZooKeeper, 2.8 to 3.9. Scenarios with migration settings need 3.9 [default: 3.9]
     #[arg(long, value_name = "RELEASE", value_parser = TestedRelease::parse_origin)]
     pub(super) from: Option<TestedRelease>,
 }

@@ -10,6 +10,8 @@ pub const TOPIC: i8 = 2;
 pub const CLUSTER: i8 = 4;
 /// `PatternType.LITERAL`.
 pub const LITERAL: i8 = 3;
+/// `PatternType.PREFIXED`.
+pub const PREFIXED: i8 = 4;
 /// `AclOperation.ALL`.
 pub const ALL: i8 = 2;
 /// `AclOperation.READ`.

@@ -10,6 +10,9 @@ use super::tail;
 /// The Python package of librdkafka's makers that contains it.
 pub const LIBRDKAFKA: PythonPackage = PythonPackage::current("confluent-kafka==2.16.2");
 
+/// The tested release of kafkajs, as npm takes it.
+pub const KAFKAJS: &str = "kafkajs@2.2.4";
+
 /// The tested release of franz-go, a client in Go.
 pub const FRANZ_GO_VERSION: &str = "v1.22.6";
 

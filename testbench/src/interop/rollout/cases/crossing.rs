@@ -1,7 +1,7 @@
 //! The whole way without a fault, with only the five commands.
 
 use cluster::ClusterFixture as _;
-use cluster::lab::RolloutSite;
+use cluster::lab::{ClusterLayout, RolloutSite};
 use diagnostics::Failure;
 
 pub(super) async fn go_back_and_on(site: &RolloutSite<'_>) -> Result<(), Failure> {
@@ -14,6 +14,9 @@ pub(super) async fn go_back_and_on(site: &RolloutSite<'_>) -> Result<(), Failure
     }
     site.go_half_way().await?;
     site.require("status").await?;
+    if site.cluster.layout != ClusterLayout::MigrationMode {
+        site.check_agent_services(&[2, 3]).await?;
+    }
 
     site.roll_back().await?;
     site.check_files_are(&before).await?;

@@ -1,11 +1,46 @@
 //! Machines and folders that are lost during the weeks of a migration.
 
 use cluster::lab::{BROKERS, DESK, FOLDER, RolloutSite};
-use cluster::{ClusterFixture as _, MessageCode, wait_until};
+use cluster::{ClusterFixture as _, MessageCode, REACTION_MAX, holds_within, wait_until};
 use diagnostics::Failure;
 use futures::future::try_join_all;
 
 use super::IN_VAIN;
+
+/// One answer is not enough, because a broker that forwards to our controller names itself.
+async fn is_governed_by_broker(site: &RolloutSite<'_>) -> bool {
+    let ask = async |id: i32| site.cluster.client.read_metadata(id).await.ok().and_then(|seen| seen.controller);
+    holds_within(REACTION_MAX, async || {
+        let named = ask(2).await;
+        named.is_some_and(|id| BROKERS.contains(&id)) && named == ask(3).await
+    })
+    .await
+}
+
+/// A broker in ZooKeeper mode is killed after the takeover, and no command of zk2kraft is typed afterwards.
+pub(super) async fn kill_old_broker(site: &RolloutSite<'_>) -> Result<(), Failure> {
+    let client = &site.cluster.client;
+    let broker = site.broker(3);
+    site.migrate("--until takeover").await?;
+    site.check_agent_services(&[3]).await?;
+    site.run.step("broker 3 is killed");
+    broker.run("kill -KILL $(broker pid)").await?;
+    // It can't register again before that.
+    let is_gone = async || client.read_metadata(2).await.is_ok_and(|metadata| !metadata.brokers.contains_key(&3));
+    wait_until("its session has ended", is_gone).await?;
+    broker.start().await?;
+
+    let seen = client.read_metadata(3).await?;
+    let nodes = Vec::from_iter(seen.brokers.into_keys());
+    site.run.check(
+        "its new process names itself as the controller, and lists only brokers",
+        seen.controller == Some(3) && nodes == BROKERS,
+        format_args!("{:?} of {nodes:?}", seen.controller),
+    );
+    let created = client.try_create_topic(3, "forwarded", &[&BROKERS]).await;
+    site.run.check("it forwards the creation of a topic", created.is_ok(), format_args!("{created:?}"));
+    site.roll_back().await.map(drop)
+}
 
 /// A controller's machine is off during the rollback, and comes back with a log in which the migration goes on.
 pub(super) async fn miss_rollback(site: &RolloutSite<'_>) -> Result<(), Failure> {
@@ -14,9 +49,8 @@ pub(super) async fn miss_rollback(site: &RolloutSite<'_>) -> Result<(), Failure>
     site.cluster.machines.power_off(&["c3"]).await?;
     let output = site.attempt("rollback --yes").await?;
     site.run.check("`rollback` claims no success, and names c3", !output.succeeded() && output.mentions("c3"), output);
-    let controller = site.cluster.client.read_metadata(1).await?.controller;
-    let is_broker = controller.is_some_and(|id| BROKERS.contains(&id));
-    site.run.check("a broker is the controller all the same", is_broker, format_args!("{controller:?}"));
+    let is_governed = is_governed_by_broker(site).await;
+    site.run.check("a broker is the controller all the same", is_governed, "according to brokers 2 and 3");
 
     site.cluster.machines.power_on(&["c3"]).await?;
     wait_until("its controller runs again", async || site.run_on("c3", "pgrep zk2kraft").await.is_ok()).await?;
@@ -34,7 +68,7 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
     let is_gone = async || client.read_metadata(2).await.is_ok_and(|metadata| !metadata.brokers.contains_key(&1));
     wait_until("its session has ended", is_gone).await?;
     let output = site.attempt("rollback --yes --accept BROKER_LEFT_BEHIND:1").await?;
-    let is_governed = client.read_metadata(2).await?.controller.is_some_and(|id| BROKERS.contains(&id));
+    let is_governed = is_governed_by_broker(site).await;
     let is_named = output.succeeded() && output.has_announced("BROKER_LEFT_BEHIND:1");
     site.run.check("the others go back, and the broker is named", is_governed && is_named, output);
 

@@ -46,6 +46,7 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("foreign-exporter", Usual, attacks::offer_exporter),
         case!("login-greeting", Usual, logins::greet_at_login),
         case!("stopped-controller", Usual, controllers::stop_beside_lost_machine),
+        case!("killed-broker", Usual, losses::kill_old_broker),
         case!("missed-rollback", Usual, losses::miss_rollback),
         case!("dead-broker", Usual, losses::retire_dead_broker),
         case!("lost-folder", Usual, losses::lose_folder),
