@@ -127,8 +127,6 @@ pub(super) async fn fill_disk(site: &RolloutSite<'_>) -> Result<(), Failure> {
     let file = next.describe_files().await?;
     check_fails_on_full_disk(site, &next, &next.kraft_folder(), "migrate --yes --brokers 2").await?;
 
-    // This case has made that folder, as a place for the mount.
-    next.run(&format!("rmdir {}", next.kraft_folder())).await?;
     site.run.step("broker 2 stops, as on a full disk, with whatever the failed restart has left");
     next.stop().await?;
     // It may start the broker, or wait for it.
