@@ -1,6 +1,7 @@
 //! A migration that a program drives, step by step. Nothing is remembered between two steps but the program's consent: each begins with a
 //! look at the cluster.
 
+mod consent;
 mod ports;
 mod run;
 mod step;
@@ -16,9 +17,11 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
+pub use self::consent::Confirmation;
+use self::consent::Consent;
 use self::run::StageRun;
-pub use self::step::{BrokerChange, Brokers, Confirmation, FileChange, Step};
-use crate::{AcceptedFindings, Controller, ControllerEnd, Failure, RunOptions, Stage};
+pub use self::step::{BrokerChange, Brokers, FileChange, Step};
+use crate::{AcceptedFindings, Controller, ControllerEnd, Failure, RunOptions};
 
 /// The least time between two runs that end with a step, so that a loop which can't do its step does not keep the cluster busy.
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
@@ -31,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct StepDriver {
     brokers: Option<Arc<dyn Brokers>>,
     stays: bool,
-    confirmed: Arc<Mutex<Option<Stage>>>,
+    consent: Consent,
     accepted: Mutex<diagnostics::AcceptedFindings>,
     /// When the last step was returned. A run holds the lock, so that one which was cancelled ends before the next begins.
     last_step: Arc<tokio::sync::Mutex<Option<Instant>>>,
@@ -79,22 +82,24 @@ impl Controller {
                 return self.conclude(self.wait_for_end().await?).await;
             }
 
-            let status = self.engine().read_status().await;
-            let has_no_migration = !status.finalized && status.zookeeper.is_none();
-            if has_no_migration || (status.finalized && driver.stays) {
+            let is_finalized = self.engine().is_finalized();
+            let has_no_migration = !is_finalized && !self.engine().names_zookeeper();
+            if has_no_migration || (is_finalized && driver.stays) {
                 return Ok(Step::Stay);
             }
-            if !status.finalized && config.quorum.relays.is_empty() {
+            if !is_finalized && config.quorum.relays.is_empty() {
                 return Err(Failure::of(refuse_migration_mode()));
             }
 
-            if self.leads() {
+            if self.engine().leads() {
+                let status = self.engine().read_status().await;
                 let run = StageRun {
                     config: config.clone(),
                     accepted: self.list_accepted(),
                     status,
+                    stays: driver.stays,
                     brokers: Arc::clone(brokers),
-                    confirmed: Arc::clone(&driver.confirmed),
+                    consent: driver.consent.clone(),
                 };
                 let step = tokio::select! {
                     biased;
@@ -106,6 +111,7 @@ impl Controller {
                 if let Some(step) = step
                     && (is_undone || !self.is_ending())
                 {
+                    driver.consent.note(&step);
                     return Ok(step);
                 }
             }
@@ -136,12 +142,8 @@ impl Controller {
         self.engine().check_running().is_err() || self.wait_for_end().now_or_never().is_some()
     }
 
-    fn leads(&self) -> bool {
-        self.engine().health().leader == Some(self.0.config.node_id().0)
-    }
-
     async fn wait_until_deposed(&self) {
-        while self.leads() {
+        while self.engine().leads() {
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -146,6 +146,7 @@ impl Controller {
             on_trial: StoredOrder::is_on_trial(&*self.log),
             waits_for_brokers: self.why_sealed().is_none() && waits_only_for_brokers(&status),
             served: self.served(),
+            relayed_brokers: self.list_relayed_brokers(),
             unready: report_unready_brokers(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
             controllers: report_controllers(&status),
@@ -171,6 +172,21 @@ impl Controller {
         let is_taken_back =
             || HandOverRecord::read(&self.data_dir.path).ok().flatten().is_some_and(|record| record.taken_back);
         describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
+    }
+
+    /// Whether this controller is the leader of the quorum.
+    pub fn leads(&self) -> bool {
+        self.log.quorum().leader == Some(self.data_dir.node_id)
+    }
+
+    /// Whether this controller's log says that the migration is finalized.
+    pub fn is_finalized(&self) -> bool {
+        self.log.image().zk_migration_state() == ZkMigrationState::PostMigration
+    }
+
+    /// Whether this controller's file has a `zookeeper.connect`.
+    pub fn names_zookeeper(&self) -> bool {
+        self.settings.names_zookeeper()
     }
 
     /// A short health report.
@@ -223,6 +239,12 @@ impl Controller {
         let service = self.service()?;
         let end = self.log.image().position().end_offset;
         Some(report_served_brokers(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
+    }
+
+    fn list_relayed_brokers(&self) -> BTreeSet<i32> {
+        let mut brokers = self.service().and_then(|service| service.evidence()).unwrap_or_default();
+        brokers.retain(|_, broker| broker.observed_requests.is_some_and(|seen| seen.is_relayed(self.data_dir.node_id)));
+        brokers.into_keys().map(|id| id.0).collect()
     }
 
     /// An obstacle for each piece of evidence that a live broker in ZooKeeper mode has not yet given that it works with
