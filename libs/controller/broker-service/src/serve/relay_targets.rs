@@ -26,6 +26,7 @@ use super::{RelayListener, ServeOptions};
 pub(super) struct RegisteredBrokers {
     log: Arc<dyn MetadataLog>,
     listener: String,
+    inter_broker_listener: Option<String>,
     controller_id: NodeId,
     /// This controller's address at that listener.
     controller_endpoint: ListenerEndpoint,
@@ -52,6 +53,7 @@ impl RegisteredBrokers {
         Self {
             log,
             listener,
+            inter_broker_listener: options.relay_endpoints.as_ref().map(|relays| relays.inter_broker_listener.clone()),
             controller_id: options.node_id,
             controller_endpoint: relay.endpoint.clone(),
             security,
@@ -103,6 +105,13 @@ impl RelayTargets for RegisteredBrokers {
             .pick_broker()
             .await
             .ok_or_else(|| ConnectionError::new("there is no broker whose requests could be looked up"))?;
+        // Our credentials are for the listener between brokers. At another one we could leave a failed login, which the
+        // roll call would take for a client's.
+        let between_brokers = self
+            .inter_broker_listener
+            .as_ref()
+            .and_then(|listener| self.log.image().cluster().broker(id)?.endpoints.get(listener).cloned());
+        let endpoint = between_brokers.unwrap_or(endpoint);
         let asked = ask_broker(&endpoint, &self.security, NodeId::NONE, &ApiVersionsRequest::default(), 0).await;
         asked.map_err(|why| ConnectionError::new(format!("broker {id} does not say which requests it supports: {why}")))
     }

@@ -14,7 +14,8 @@ use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
 use kafka_wire::client::{
-    BrokerSettings, ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
+    BrokerSettings, ChannelSecurity, ListenerAnswer, ListenerProbe, PartitionName, read_end_offsets,
+    read_start_settings, try_listener,
 };
 use kafka_wire::error::ChannelError;
 use kafka_wire::network::NetworkTransport;
@@ -354,11 +355,8 @@ impl RestartTracker {
         let settings = BrokerSettings::of(
             started_with.iter().flatten().filter_map(|(key, value)| Some((&**key, value.as_deref()?))),
         );
-        let expect_mechanism = |listener: &String| {
-            let mechanism = settings.list_mechanisms_at(listener).first().map(|mechanism| (*mechanism).to_owned());
-            (listener.clone(), mechanism)
-        };
-        let expected = broker.endpoints.keys().map(expect_mechanism).collect();
+        let choose_probe = |listener: &String| (listener.clone(), ListenerProbe::of_settings(&settings, listener));
+        let expected = broker.endpoints.keys().map(choose_probe).collect();
         let mut before = try_listeners(&*self.security.network(), broker, &expected).await;
 
         // A sentence for each thing that can't be compared after the restart.
@@ -412,7 +410,7 @@ impl RestartTracker {
                 Some((incarnation, outcomes)) if incarnation == broker.incarnation_id => outcomes,
                 _ => {
                     let known = baseline.before.iter();
-                    let expected = known.map(|(name, answer)| (name.clone(), answer.mechanisms.first().cloned()));
+                    let expected = known.map(|(name, answer)| (name.clone(), ListenerProbe::repeating(answer)));
                     let now = try_listeners(&*self.security.network(), &broker, &expected.collect()).await;
                     let outcomes = compare_listeners(&baseline.before, &now);
                     let is_worse = outcomes.values().any(|outcome| matches!(outcome, ListenerOutcome::Worse(_)));
@@ -464,15 +462,14 @@ fn compare_listeners(
     before.iter().map(|(listener, before)| (listener.clone(), compare(listener, before))).collect()
 }
 
-/// Tries the listeners that are `expected`, each with a SASL mechanism that it should offer.
+/// Tries the listeners that are `expected`, each with its probe.
 async fn try_listeners(
     network: &dyn NetworkTransport,
     broker: &BrokerRegistration,
-    expected: &BTreeMap<String, Option<String>>,
+    expected: &BTreeMap<String, ListenerProbe>,
 ) -> BTreeMap<String, ListenerAnswer> {
     let wanted = broker.endpoints.iter().filter_map(|(name, endpoint)| Some((name, endpoint, expected.get(name)?)));
-    let tried = wanted.map(async |(name, endpoint, mechanism)| {
-        (name.clone(), try_listener(network, endpoint, mechanism.as_deref()).await)
-    });
+    let tried =
+        wanted.map(async |(name, endpoint, probe)| (name.clone(), try_listener(network, endpoint, probe).await));
     join_all(tried).await.into_iter().collect()
 }

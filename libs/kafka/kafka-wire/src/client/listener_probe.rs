@@ -13,6 +13,7 @@ use metadata_core::image::ListenerEndpoint;
 use tokio::time::timeout;
 
 use super::link::BrokerLink;
+use super::settings::BrokerSettings;
 use crate::convert::text;
 use crate::error::ChannelError;
 use crate::network::{ConnectionStream, NetworkTransport};
@@ -23,6 +24,39 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 /// A mechanism that no broker offers. Even so, the broker's response lists those that it has
 /// (`SaslServerAuthenticator`).
 const NO_MECHANISM: &str = "NONE";
+
+/// How far a probe goes. It stops before the step that a broker would count as a failed login, because our failures
+/// would be taken for those of real clients, or hide them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ListenerProbe {
+    /// Up to the listener's own certificate, because it requires one of its clients.
+    UpToCertificate,
+    /// Up to the credentials, with a SASL mechanism that the listener should offer, if one is known.
+    UpToCredentials(Option<String>),
+}
+
+impl ListenerProbe {
+    /// The probe for the listener with this name, at a broker with these settings.
+    pub fn of_settings(settings: &BrokerSettings, listener: &str) -> Self {
+        let client_auth = match settings.mtls_settings(listener) {
+            Some((client_auth, _)) => client_auth,
+            None => settings.client_auth_with_sasl(listener),
+        };
+        let has_tls = settings.protocol_of(listener).is_some_and(|protocol| protocol.tls);
+        if has_tls && client_auth == "required" {
+            return Self::UpToCertificate;
+        }
+        Self::UpToCredentials(settings.list_mechanisms_at(listener).first().map(|mechanism| (*mechanism).to_owned()))
+    }
+
+    /// The probe whose answer can be compared with this earlier one.
+    pub fn repeating(before: &ListenerAnswer) -> Self {
+        if before.refusal.is_some() {
+            return Self::UpToCertificate;
+        }
+        Self::UpToCredentials(before.mechanisms.first().cloned())
+    }
+}
 
 /// How a listener answers a client that does not authenticate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -69,16 +103,15 @@ impl ListenerAnswer {
     }
 }
 
-/// Probes the listener at this address. If you know a SASL `mechanism` that it should offer, pass it. The broker counts
-/// a request for an unsupported mechanism as a failed login, and our failures would hide those of real clients.
+/// Probes the listener at this address.
 pub async fn try_listener(
     network: &dyn NetworkTransport,
     endpoint: &ListenerEndpoint,
-    mechanism: Option<&str>,
+    probe: &ListenerProbe,
 ) -> ListenerAnswer {
     let mut answer = ListenerAnswer::default();
     let late = |_| Err(ChannelError::Transient(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
-    let tried = timeout(ANSWERED_WITHIN, answer.run_probe(network, endpoint, mechanism)).await.unwrap_or_else(late);
+    let tried = timeout(ANSWERED_WITHIN, answer.run_probe(network, endpoint, probe)).await.unwrap_or_else(late);
     answer.refusal = tried.err().map(|error| error.to_string());
     answer
 }
@@ -90,13 +123,13 @@ impl ListenerAnswer {
         &mut self,
         network: &dyn NetworkTransport,
         endpoint: &ListenerEndpoint,
-        mechanism: Option<&str>,
+        probe: &ListenerProbe,
     ) -> Result<(), ChannelError> {
         let number = endpoint.security_protocol;
         let protocol = SecurityProtocol::of_number(number)
             .ok_or_else(|| ChannelError::Transient(format!("its security protocol {number} is not known")))?;
         let tcp = network.connect(&endpoint.host, endpoint.port).await?;
-        let stream = if protocol.tls { self.secure_with_tls(tcp, &endpoint.host).await? } else { tcp };
+        let stream = if protocol.tls { self.secure_with_tls(tcp, &endpoint.host, probe).await? } else { tcp };
         let mut link = BrokerLink::new(stream);
 
         let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE).await?;
@@ -105,7 +138,11 @@ impl ListenerAnswer {
         }
 
         if protocol.sasl {
-            let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism.unwrap_or(NO_MECHANISM)));
+            let mechanism = match probe {
+                ListenerProbe::UpToCredentials(Some(mechanism)) => mechanism.as_str(),
+                _ => NO_MECHANISM,
+            };
+            let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
             let offered = link.ask(&request, 1, NodeId::NONE).await?;
             self.mechanisms = offered.mechanisms.iter().map(ToString::to_string).collect();
         }
@@ -117,7 +154,12 @@ impl ListenerAnswer {
         &mut self,
         tcp: Box<dyn ConnectionStream>,
         host: &str,
+        probe: &ListenerProbe,
     ) -> Result<Box<dyn ConnectionStream>, ChannelError> {
+        if *probe == ListenerProbe::UpToCertificate {
+            self.certificate = Some(super::tls::read_server_certificate(tcp, host).await?);
+            return Err(ChannelError::Refused("it serves only clients that have a certificate".to_owned()));
+        }
         let (stream, certificate) = super::tls::inspect_server(tcp, host).await?;
         self.certificate = certificate;
         Ok(stream)
@@ -129,6 +171,7 @@ impl ListenerAnswer {
         &mut self,
         _: Box<dyn ConnectionStream>,
         _: &str,
+        _: &ListenerProbe,
     ) -> Result<Box<dyn ConnectionStream>, ChannelError> {
         Err(ChannelError::Transient(crate::not_compiled_in("TLS towards brokers").to_string()))
     }
@@ -137,6 +180,26 @@ impl ListenerAnswer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_probe_stops_where_a_certificate_is_required() {
+        let login = ListenerProbe::UpToCredentials(Some("PLAIN".to_owned()));
+        for (protocols, key, value, expected) in [
+            ("A:SSL", "ssl.client.auth", "required", &ListenerProbe::UpToCertificate),
+            ("A:SSL", "ssl.client.auth", "requested", &login),
+            ("A:SASL_PLAINTEXT", "listener.name.a.ssl.client.auth", "required", &login),
+            // With SASL only the listener's own setting applies (KIP-684).
+            ("A:SASL_SSL", "ssl.client.auth", "required", &login),
+            ("A:SASL_SSL", "listener.name.a.ssl.client.auth", "required", &ListenerProbe::UpToCertificate),
+        ] {
+            let settings = BrokerSettings::of([
+                ("listener.security.protocol.map", protocols),
+                ("sasl.enabled.mechanisms", "PLAIN"),
+                (key, value),
+            ]);
+            assert_eq!(&ListenerProbe::of_settings(&settings, "A"), expected, "{protocols} {key} {value}");
+        }
+    }
 
     #[test]
     fn only_what_clients_lose_counts() {

@@ -25,7 +25,7 @@ pub use self::end_offsets::{PartitionName, read_end_offsets};
 pub use self::groups::{GroupMembers, ListedGroup, describe_groups, list_groups};
 pub use self::link::BrokerLink;
 pub use self::list_offsets::{ListedOffsets, OffsetKind, PartitionsByTopic, list_offsets};
-pub use self::listener_probe::{ListenerAnswer, try_listener};
+pub use self::listener_probe::{ListenerAnswer, ListenerProbe, try_listener};
 pub use self::release::{ask_for_release, conclude_release};
 pub(crate) use self::sasl::ask_token_owner;
 pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};

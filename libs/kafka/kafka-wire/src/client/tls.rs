@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use metadata_core::error::Result;
 use pem_files::{ReloadingValue, unusable};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -13,7 +14,9 @@ use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_cert_sign
 use tokio_rustls::rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tokio_rustls::rustls::{
+    ClientConfig, ClientConnection, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 
 use super::security::{BrokerFiles, IdentityFiles};
 use crate::error::ChannelError;
@@ -85,15 +88,63 @@ async fn complete_handshake(
     host: &str,
     verify_host: bool,
 ) -> std::result::Result<TlsStream<Box<dyn ConnectionStream>>, ChannelError> {
-    let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-    let name = match ServerName::try_from(bare) {
-        Ok(name) => name,
-        // The host is not a valid server name, but it is not verified either. With a dummy IP address, no SNI is sent.
-        Err(_) if !verify_host => ServerName::from(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
-        Err(error) => return Err(ChannelError::Refused(format!("no certificate can name the host {host:?}: {error}"))),
-    };
-    let handshake = connector.connect(name, tcp).await;
+    let handshake = connector.connect(name_server(host, verify_host)?, tcp).await;
     handshake.map_err(|error| ChannelError::from(error).with_context("its TLS handshake failed"))
+}
+
+fn name_server(host: &str, verify_host: bool) -> std::result::Result<ServerName<'static>, ChannelError> {
+    let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+    match ServerName::try_from(bare) {
+        Ok(name) => Ok(name),
+        // The host is not a valid server name, but it is not verified either. With a dummy IP address, no SNI is sent.
+        Err(_) if !verify_host => Ok(ServerName::from(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED))),
+        Err(error) => Err(ChannelError::Refused(format!("no certificate can name the host {host:?}: {error}"))),
+    }
+}
+
+/// The settings of a client that has no certificate, and accepts any.
+fn configure_inspection() -> std::result::Result<Arc<ClientConfig>, ChannelError> {
+    let provider = pem_files::provider();
+    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| ChannelError::Transient(error.to_string()))?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(AnyHostVerifier { roots: None, provider }))
+        .with_no_client_auth();
+    Ok(Arc::new(config))
+}
+
+/// Begins a handshake, and closes the connection as soon as the server has shown its certificate. A broker counts a
+/// missing certificate or an alert as a failed login, but not a connection that just ends (`SslTransportLayer`).
+pub(super) async fn read_server_certificate(
+    mut tcp: Box<dyn ConnectionStream>,
+    host: &str,
+) -> std::result::Result<Vec<u8>, ChannelError> {
+    let failed = |error: Error| ChannelError::Refused(format!("its TLS handshake failed: {error}"));
+    let mut connection = ClientConnection::new(configure_inspection()?, name_server(host, false)?).map_err(failed)?;
+    let mut incoming = vec![0; 4096];
+    loop {
+        if let Some(certificate) = connection.peer_certificates().and_then(<[_]>::first) {
+            return Ok(certificate.to_vec());
+        }
+        let mut outgoing = Vec::new();
+        while connection.wants_write() {
+            connection.write_tls(&mut outgoing)?;
+        }
+        tcp.write_all(&outgoing).await?;
+
+        let length = tcp.read(&mut incoming).await?;
+        let mut unread = &incoming[..length];
+        loop {
+            if connection.read_tls(&mut unread)? == 0 {
+                return Err(ChannelError::Transient("it closed the connection in the TLS handshake".to_owned()));
+            }
+            connection.process_new_packets().map_err(failed)?;
+            if unread.is_empty() {
+                break;
+            }
+        }
+    }
 }
 
 /// Completes a handshake with a server to see how it answers, whatever its certificate is. Returns the stream, and the
@@ -102,14 +153,7 @@ pub(super) async fn inspect_server(
     tcp: Box<dyn ConnectionStream>,
     host: &str,
 ) -> std::result::Result<(Box<dyn ConnectionStream>, Option<Vec<u8>>), ChannelError> {
-    let provider = pem_files::provider();
-    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()
-        .map_err(|error| ChannelError::Transient(error.to_string()))?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyHostVerifier { roots: None, provider }))
-        .with_no_client_auth();
-    let stream = complete_handshake(&TlsConnector::from(Arc::new(config)), tcp, host, false).await?;
+    let stream = complete_handshake(&TlsConnector::from(configure_inspection()?), tcp, host, false).await?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let certificate = certificates.first().map(|certificate| certificate.to_vec());
     Ok((Box::new(stream), certificate))

@@ -211,21 +211,43 @@ mod tests {
     }
 
     fn tls(folder: &std::path::Path) -> ListenerTls {
+        tls_with(folder, ClientCertificates::NotAsked, TlsPolicy::default())
+    }
+
+    fn tls_with(folder: &std::path::Path, clients: ClientCertificates, policy: TlsPolicy) -> ListenerTls {
         let line = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=own -keyout key.pem -out own.pem";
         let run = Command::new("openssl").args(line.split(' ')).current_dir(folder).output();
         let output = run.unwrap_or_else(|error| panic!("this test needs the program openssl: {error}"));
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let certificate = folder.join("own.pem");
         let key = folder.join("key.pem");
-        let clients = ClientCertificates::NotAsked;
-        ListenerTls::read(&ListenerFiles {
-            certificate,
-            key,
-            clients,
-            principal_rules: None,
-            policy: Default::default(),
-        })
-        .unwrap()
+        ListenerTls::read(&ListenerFiles { certificate, key, clients, principal_rules: None, policy }).unwrap()
+    }
+
+    #[tokio::test]
+    async fn our_probe_reads_the_certificate_of_an_mtls_listener_without_a_failed_login() {
+        use crate::client::{ListenerProbe, try_listener};
+        let folder = tempfile::tempdir().unwrap();
+        let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = socket.local_addr().unwrap().port();
+        let endpoint = metadata_core::image::ListenerEndpoint { host: "127.0.0.1".into(), port, security_protocol: 1 };
+        for (protocol, probe, failed_logins) in [
+            ("TLSv1.3", ListenerProbe::UpToCredentials(None), 1),
+            ("TLSv1.3", ListenerProbe::UpToCertificate, 0),
+            ("TLSv1.2", ListenerProbe::UpToCertificate, 0),
+        ] {
+            let policy = TlsPolicy { protocols: [protocol.to_owned()].into(), ..TlsPolicy::default() };
+            let tls = tls_with(folder.path(), ClientCertificates::Required(folder.path().join("own.pem")), policy);
+            let service = RefusalLog::default();
+            let serving = async {
+                let (plain, address) = socket.accept().await.unwrap();
+                tls.accept(plain, address, &service).await.map(|_| ()).unwrap_err();
+            };
+            let (answer, ()) = tokio::join!(try_listener(&crate::network::TcpTransport, &endpoint, &probe), serving);
+            assert_eq!(service.0.lock().len(), failed_logins, "{protocol} {probe:?}");
+            assert!(answer.certificate.is_some(), "{protocol} {probe:?}: {answer:?}");
+            assert_eq!(ListenerProbe::repeating(&answer), ListenerProbe::UpToCertificate);
+        }
     }
 
     #[test]
