@@ -43,6 +43,15 @@ impl ListenerRefusal {
         Some(Self::of_caller(format!("{name}.NETWORK_EXCEPTION"), caller))
     }
 
+    /// A login after SaslHandshake 0 that is not relayed, and is reported as [`Self::of_request_for_broker`] is. `None` if
+    /// the frame is a request, and not the bare token of such a login. No broker has confirmed the `claimed` user.
+    pub(super) fn of_bare_login(frame: &[u8], address: IpAddr, claimed: Option<KafkaPrincipal>) -> Option<Self> {
+        if read_key_and_version(frame).is_some() {
+            return None;
+        }
+        Some(Self { kind: "SaslHandshake.NETWORK_EXCEPTION".to_owned(), address, principal: claimed })
+    }
+
     /// An Envelope that is refused as a whole. The client inside is unknown, so the forwarding broker is recorded
     /// instead.
     pub fn of_envelope(error: KafkaError, broker: &RequestCaller) -> Self {
@@ -54,15 +63,20 @@ impl ListenerRefusal {
     }
 }
 
-/// The name and the version of the request in this frame, unless only brokers and controllers send it.
-fn identify_client_request(frame: &[u8]) -> Option<(String, i16)> {
+/// The key and the version in this frame; `None` if it can't be a request.
+fn read_key_and_version(frame: &[u8]) -> Option<(i16, i16)> {
     let [key_high, key_low, version_high, version_low] = *frame.first_chunk()?;
     let key = i16::from_be_bytes([key_high, key_low]);
     let version = i16::from_be_bytes([version_high, version_low]);
     if !(0..KEY_EXCLUSIVE).contains(&key) || !(0..VERSION_EXCLUSIVE).contains(&version) {
         return None;
     }
+    Some((key, version))
+}
 
+/// The name and the version of the request in this frame, unless only brokers and controllers send it.
+fn identify_client_request(frame: &[u8]) -> Option<(String, i16)> {
+    let (key, version) = read_key_and_version(frame)?;
     if audience_of(frame) == Some(RequestAudience::Brokers) {
         return None;
     }

@@ -306,7 +306,10 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 exchange.send_raw_response(&list).await?;
                 continue;
             }
-            exchange.note_not_relayed(&frame, &caller);
+            match login.describe_unrelayed_login(&frame, caller.address.ip()) {
+                Some(refusal) => exchange.service.note_refusal(refusal),
+                None => exchange.note_not_relayed(&frame, &caller),
+            }
             return Err(ConnectionError::new("a request for a broker is not relayed, because an ACL may name a host"));
         }
         if scope == RequestScope::NodeReplicas {

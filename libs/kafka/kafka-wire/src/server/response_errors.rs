@@ -8,7 +8,12 @@ impl Response {
     /// The error codes other than 0 in the response to a client's request. The set is always empty for responses to the
     /// brokers' own requests, to Envelope, to ApiVersions, and to SASL requests.
     pub fn client_error_codes(&self) -> BTreeSet<i16> {
-        let mut codes = BTreeSet::new();
+        self.list_client_errors().into_iter().collect()
+    }
+
+    /// The same codes, once for each topic or other item that has them. That is how a broker's metrics count them.
+    pub fn list_client_errors(&self) -> Vec<i16> {
+        let mut codes = Vec::new();
         match self {
             Self::CreateTopics(response) => codes.extend(response.topics.iter().map(|result| result.error_code)),
             Self::DeleteTopics(response) => codes.extend(response.responses.iter().map(|result| result.error_code)),
@@ -32,30 +37,30 @@ impl Response {
             Self::UnregisterBroker(response) => codes.extend([response.error_code]),
             Self::DeleteAcls(response) => {
                 for filter in &response.filter_results {
-                    codes.insert(filter.error_code);
+                    codes.push(filter.error_code);
                     codes.extend(filter.matching_acls.iter().map(|result| result.error_code));
                 }
             }
             Self::ElectLeaders(response) => {
-                codes.insert(response.error_code);
+                codes.push(response.error_code);
                 for topic in &response.replica_election_results {
                     codes.extend(topic.partition_result.iter().map(|result| result.error_code));
                 }
             }
             Self::AlterPartitionReassignments(response) => {
-                codes.insert(response.error_code);
+                codes.push(response.error_code);
                 for topic in &response.responses {
                     codes.extend(topic.partitions.iter().map(|result| result.error_code));
                 }
             }
             Self::DescribeQuorum(response) => {
-                codes.insert(response.error_code);
+                codes.push(response.error_code);
                 for topic in &response.topics {
                     codes.extend(topic.partitions.iter().map(|result| result.error_code));
                 }
             }
             Self::UpdateFeatures(response) => {
-                codes.insert(response.error_code);
+                codes.push(response.error_code);
                 codes.extend(response.results.iter().map(|result| result.error_code));
             }
             Self::AllocateProducerIds(_)
@@ -71,7 +76,7 @@ impl Response {
             | Self::SaslAuthenticate(_)
             | Self::SaslHandshake(_) => {}
         }
-        codes.remove(&0);
+        codes.retain(|code| *code != 0);
         codes
     }
 }

@@ -1,5 +1,6 @@
 //! Follows a login that a broker checks, to learn who the client is.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use super::RelayTargets;
 use crate::client::{OAUTHBEARER, ask_token_owner};
 use crate::error::ConnectionError;
 use crate::guard::decode_response;
-use crate::server::{PLAIN, Request, RequestCaller};
+use crate::server::{ListenerRefusal, PLAIN, Request, RequestCaller};
 
 /// What a client authenticates as.
 #[derive(Debug, PartialEq, Eq)]
@@ -161,6 +162,20 @@ impl LoginProgress {
         if is_sasl || matches!(self, Self::MechanismAgreed(_) | Self::Authenticating(..)) {
             *self = Self::Unknown;
         }
+    }
+
+    /// The refusal to report if `frame` is not relayed, and is a step of a login that we can't follow. After SaslHandshake
+    /// 0 such steps have no header, so they are not reported as requests.
+    pub(super) fn describe_unrelayed_login(&self, frame: &[u8], address: IpAddr) -> Option<ListenerRefusal> {
+        if *self != Self::Unknown {
+            return None;
+        }
+        let mechanism = if frame.starts_with(b"n,") { "SCRAM-" } else { PLAIN };
+        let claimed = match claimed_identity(mechanism, frame) {
+            Some((ClientIdentity::User(name), _)) => Some(KafkaPrincipal::user(&*name)),
+            _ => None,
+        };
+        ListenerRefusal::of_bare_login(frame, address, claimed)
     }
 
     /// When the client's session ends. It is `Never` for a client that has not logged in.

@@ -421,6 +421,25 @@ async fn a_closed_connection_is_reported_as_a_version_that_is_not_served_or_as_a
 }
 
 #[tokio::test]
+async fn a_login_without_a_header_that_is_not_relayed_is_reported_with_its_user() {
+    let port = broker(|_| None).await;
+    for (token, user) in [
+        (&b"n,,n=fluentd,r=x"[..], Some("User:fluentd")),
+        (b"\0fluentd\0secret", Some("User:fluentd")),
+        (b"n,,\x01auth=Bearer secret\x01\x01", None),
+    ] {
+        let (mut client, controller, relaying) = Client::of(One { authorizes_by_host: true, ..One::at(port) }, true);
+        client.ask(&SaslHandshakeRequest::default(), 0).await.unwrap();
+        client.0.write_all(&[&(token.len() as u32).to_be_bytes()[..], token].concat()).await.unwrap();
+        relaying.await.unwrap().unwrap_err();
+        assert_eq!(*controller.1.lock(), ["SaslHandshake.NETWORK_EXCEPTION"]);
+
+        let refusal = LoginProgress::Unknown.describe_unrelayed_login(token, [10, 0, 0, 7].into()).unwrap();
+        assert_eq!(refusal.principal.map(|principal| principal.to_string()).as_deref(), user);
+    }
+}
+
+#[tokio::test]
 async fn only_a_login_reaches_a_broker_that_may_authorize_by_host() {
     let relayed = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&relayed);
