@@ -372,6 +372,24 @@ pub struct ClientRequestCounts {
     /// What it has allowed and Kafka 4 will refuse, by the request and what is wrong with it, such as
     /// `CreateTopics.message.format.version` or `CreateTopics.v1`. Empty if the target is Kafka 3.9.
     pub refused_by_kafka_4: BTreeMap<String, RequestTally>,
+    /// The requests that it has refused because they put a replica on a controller, which brokers had listed as one of
+    /// them. These are not in `refused`, and neither are the next two.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub assigned_to_controller: BTreeMap<String, RequestTally>,
+    /// The requests that have failed with UNKNOWN_SERVER_ERROR while it had a program's hooks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_in_hooks: BTreeMap<String, RequestTally>,
+    /// The requests that a program's hooks have vetoed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub vetoed_by_hooks: BTreeMap<String, RequestTally>,
+    /// The errors that it has returned through brokers before any of them ran in KRaft mode. Those brokers have counted
+    /// them too, so they are counted as there: once for each topic or other item.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub returned_through_old_brokers: BTreeMap<String, u64>,
+    /// The changes that tools have written into ZooKeeper since the last broker's restart, by kinds such as `credentials`.
+    /// ZooKeeper does not say who wrote, so `clients` has what was changed, such as `user alice`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub written_to_zookeeper: BTreeMap<String, RequestTally>,
 }
 
 /// The requests of one kind.

@@ -234,7 +234,7 @@ codes! {
     ClientsRefused = "CLIENTS_REFUSED", Blocker,
         "after a restart: brokers or controllers have refused a login, a version or a request, of a kind or to a client that the cluster did not refuse before";
     KafkaWillRefuse = "KAFKA_WILL_REFUSE", Blocker,
-        "before the finalization: our controllers have allowed a request that Kafka 4 will refuse, such as a topic with a config that it has dropped";
+        "before the finalization: our controllers have allowed a request that Kafka 4 will refuse, such as a topic with a config that it has dropped, or a tool still writes to ZooKeeper";
     CoordinatorLoading = "COORDINATOR_LOADING", Blocker,
         "after a restart: a broker has not loaded its groups or transactions within ten minutes";
     ErrorFrequent = "ERROR_FREQUENT", Blocker,

@@ -108,7 +108,8 @@ struct ControllerBuilder {
 impl ControllerBuilder {
     async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
         let store = Arc::new(self.build_store());
-        let measured = Arc::new(MeasuredStore::new(Arc::clone(&store)));
+        let client_requests = Arc::new(self.load_request_counter());
+        let measured = Arc::new(MeasuredStore::new(Arc::clone(&store), Arc::clone(&client_requests)));
         let brokers = if let Some(settings_check) = &self.settings_check
             && let Some(observers) = &self.observers
         {
@@ -142,9 +143,6 @@ impl ControllerBuilder {
         let writer = self.build_writer(&gate, &write_locks, &handle);
         tasks.extend(self.spawn_broker_tasks(&writer));
 
-        let target = self.options.serving.admin.topics.target;
-        let client_requests =
-            Arc::new(ClientRequestCounter::load(&self.log.raft_dir(), target).with_hooks(&self.options.hooks));
         let serving = match &self.options.brokers {
             Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries, &client_requests).await?),
             None => None,
@@ -210,6 +208,18 @@ impl ControllerBuilder {
             settings: self.options.settings,
             _supervised_tasks: tasks,
         })
+    }
+
+    fn load_request_counter(&self) -> ClientRequestCounter {
+        let controller_ids = self.options.brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied());
+        let log = Arc::clone(&self.log);
+        let is_any_migrated = move || {
+            let image = log.image();
+            image.cluster().brokers().any(|(_, broker)| !broker.is_migrating_zk_broker)
+        };
+        ClientRequestCounter::load(&self.log.raft_dir(), self.options.serving.admin.topics.target)
+            .with_hooks(&self.options.hooks)
+            .with_cluster(controller_ids.collect(), is_any_migrated)
     }
 
     fn relay_endpoints(&self) -> Option<&RelayEndpoints> {

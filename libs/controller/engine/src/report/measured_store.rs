@@ -1,4 +1,4 @@
-//! A store that measures where the time goes, for copies and for every write.
+//! A store that measures where the time goes, for copies and for every write. It also notes what tools write.
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -15,13 +15,14 @@ use metadata_core::leadership::{ExpectedContent, KraftLeadership};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::{
-    ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability, StoreWriter,
-    SyncReport, WriteReceipt,
+    ClaimGrant, ClaimSurvey, EmptyConfigs, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability,
+    StoreWriter, SyncReport, WriteReceipt,
 };
 use parking_lot::{Mutex, MutexGuard};
 use store_zk::{ReadTotals, ZkStore};
 
 use crate::monitoring::WriteTimes;
+use crate::report::client_requests::{ClientRequestCounter, ToolWriteWatch, list_tool_writes};
 
 /// Where the time of the last load went, and what it cost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -77,14 +78,15 @@ impl WriteStopwatch {
 /// Passes everything on to a [`ZkStore`] and measures it.
 pub(crate) struct MeasuredStore {
     inner: Arc<ZkStore>,
+    counter: Arc<ClientRequestCounter>,
     last: Mutex<CopyTimes>,
     full_syncs: Arc<WriteStopwatch>,
     deltas: Arc<WriteStopwatch>,
 }
 
 impl MeasuredStore {
-    pub(crate) fn new(inner: Arc<ZkStore>) -> Self {
-        Self { inner, last: Mutex::default(), full_syncs: Arc::default(), deltas: Arc::default() }
+    pub(crate) fn new(inner: Arc<ZkStore>, counter: Arc<ClientRequestCounter>) -> Self {
+        Self { inner, counter, last: Mutex::default(), full_syncs: Arc::default(), deltas: Arc::default() }
     }
 
     /// The times of this process's last load, even if it failed.
@@ -194,7 +196,8 @@ impl MetadataStore for MeasuredStore {
         let inner = self.inner.open_writer(claimed).await?;
         let full_syncs = Arc::clone(&self.full_syncs);
         let deltas = Arc::clone(&self.deltas);
-        Ok(Box::new(MeasuredWriter { inner, full_syncs, deltas }))
+        let counter = Arc::clone(&self.counter);
+        Ok(Box::new(MeasuredWriter { inner, full_syncs, deltas, counter, tool_writes: ToolWriteWatch::default() }))
     }
 }
 
@@ -202,6 +205,8 @@ struct MeasuredWriter {
     inner: Box<dyn StoreWriter>,
     full_syncs: Arc<WriteStopwatch>,
     deltas: Arc<WriteStopwatch>,
+    counter: Arc<ClientRequestCounter>,
+    tool_writes: ToolWriteWatch,
 }
 
 #[async_trait]
@@ -213,6 +218,7 @@ impl StoreWriter for MeasuredWriter {
     fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
         let start = Instant::now();
         let deltas = Arc::clone(&self.deltas);
+        self.tool_writes.note_image(&batch.after, tokio::time::Instant::now());
         let receipt = self.inner.submit(batch);
         WriteReceipt::new(async move {
             let written = receipt.await?;
@@ -248,7 +254,42 @@ impl StoreWriter for MeasuredWriter {
     }
 
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
-        self.inner.shared_settings()
+        self.inner.shared_settings()?;
+        Some(self)
+    }
+}
+
+/// It is only used while the inner writer shares settings.
+#[async_trait]
+impl SharedSettings for MeasuredWriter {
+    async fn wait_for_foreign_write(&mut self) {
+        let Some(settings) = self.inner.shared_settings() else { return std::future::pending().await };
+        settings.wait_for_foreign_write().await;
+    }
+
+    async fn read_missing_records(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
+        let Some(settings) = self.inner.shared_settings() else { return Ok(Vec::new()) };
+        let are_from_tools = self.tool_writes.begin_reading(image, everything, tokio::time::Instant::now());
+        let records = settings.read_missing_records(image, everything).await?;
+        if are_from_tools {
+            self.counter.note_tool_writes(list_tool_writes(&records, image));
+        }
+        Ok(records)
+    }
+
+    async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {
+        let Some(settings) = self.inner.shared_settings() else { return Ok(Vec::new()) };
+        settings.change(before, after).await
+    }
+
+    async fn find_empty_configs(&mut self, image: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>> {
+        let Some(settings) = self.inner.shared_settings() else { return Ok(Vec::new()) };
+        settings.find_empty_configs(image, topics).await
+    }
+
+    async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
+        let Some(settings) = self.inner.shared_settings() else { return Ok(()) };
+        settings.restore_configs(image, empty).await
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use checks::ClientSoftware;
+use control_protocol::ClientRequestCounts;
 use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,8 @@ pub(super) struct BrokerBaseline {
 #[derive(Debug, Default)]
 pub(super) struct ClusterBaseline {
     errors: BTreeMap<String, KindTally>,
+    /// How many errors of each kind the metrics of all brokers had before the first restart.
+    totals: BTreeMap<String, u64>,
     /// The usual number of errors per second of each kind, at the broker that had the most.
     rates: BTreeMap<String, f64>,
     /// Whether the metrics of any broker were read before the first restart.
@@ -77,6 +80,8 @@ impl ClusterBaseline {
                 if count.quarter_hour_rate > 0.0 && count.quarter_hour_rate < RATE_AFTER_A_WEEK {
                     errors.remove(kind);
                 }
+                let total = self.totals.entry(kind.clone()).or_default();
+                *total = total.saturating_add(count.count);
                 let rate = self.rates.entry(kind.clone()).or_default();
                 *rate = rate.max(estimate_usual_rate(count, counters.uptime));
             }
@@ -88,6 +93,19 @@ impl ClusterBaseline {
         }
         for (kind, tally) in errors {
             self.errors.entry(kind).or_default().merge(&tally, u64::max);
+        }
+    }
+
+    /// Forgets the kinds of errors that the brokers only had because they passed them on from our `controllers`.
+    /// Otherwise a refusal that began with the takeover would excuse itself.
+    pub(super) fn forget_forwarded(&mut self, controllers: &BTreeMap<String, ClientRequestCounts>) {
+        for (kind, total) in &self.totals {
+            let counts = controllers.values().filter_map(|counts| counts.returned_through_old_brokers.get(kind));
+            let forwarded = counts.copied().fold(0, u64::saturating_add);
+            if forwarded > 0 && forwarded >= *total {
+                self.errors.remove(kind);
+                self.rates.remove(kind);
+            }
         }
     }
 

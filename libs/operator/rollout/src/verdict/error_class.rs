@@ -83,6 +83,40 @@ const ROUTINE: [&str; 33] = [
     ".STALE_BROKER_EPOCH",
 ];
 
+/// The clients' requests that a broker in KRaft mode forwards to the controller (`ApiKeys.forwardable`).
+const FORWARDED: [&str; 18] = [
+    "AlterClientQuotas",
+    "AlterConfigs",
+    "AlterPartitionReassignments",
+    "AlterUserScramCredentials",
+    "CreateAcls",
+    "CreateDelegationToken",
+    "CreatePartitions",
+    "CreateTopics",
+    "DeleteAcls",
+    "DeleteTopics",
+    "DescribeQuorum",
+    "ElectLeaders",
+    "ExpireDelegationToken",
+    "IncrementalAlterConfigs",
+    "ListPartitionReassignments",
+    "RenewDelegationToken",
+    "UnregisterBroker",
+    "UpdateFeatures",
+];
+
+/// Whether a broker gives this error while there is no ready controller. It turns any error of an Envelope into
+/// UNKNOWN_SERVER_ERROR, such as that of a controller whose authorizer is still loading.
+pub(super) fn comes_without_controller(kind: &str) -> bool {
+    let Some((request, error)) = kind.split_once('.') else { return false };
+    FORWARDED.contains(&request) && matches!(error, "UNKNOWN_SERVER_ERROR" | "REQUEST_TIMED_OUT")
+}
+
+/// Whether a kind that one of our controllers has counted stands for a connection that it has closed.
+pub(super) fn is_closed_connection(kind: &str) -> bool {
+    kind.ends_with(".NETWORK_EXCEPTION")
+}
+
 /// The class of a kind such as `login`, `Produce.v2` or `Produce.INVALID_RECORD`.
 pub(super) fn classify(kind: &str) -> ErrorClass {
     if CHANGED_ANSWERS.contains(&kind) {

@@ -4,13 +4,14 @@
 //! This file reads the servers, and `records` reads and writes the operator's folder. The other modules do no IO:
 //! - `tally` sums up each broker's errors, and `baseline` compares them with those from before the restarts;
 //! - `error_class` and `frequent` decide which errors mean harm;
-//! - `rows` and `software` turn the result into the rows of the roll call, and `wording` into text.
+//! - `rows`, `side_effects` and `software` turn the result into the rows of the roll call, and `wording` into text.
 
 mod baseline;
 mod error_class;
 mod frequent;
 mod records;
 mod rows;
+mod side_effects;
 mod software;
 mod tally;
 #[cfg(test)]
@@ -29,6 +30,7 @@ use self::baseline::ClusterBaseline;
 use self::frequent::{READ_AGAIN_AFTER, SuspectErrors, drop_routine, find_suspects, is_recent, keep_lasting};
 pub(crate) use self::records::KeptRollCall;
 use self::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
+use self::tally::HandOverPhase;
 use self::wording::{RollbackOption, format_row, refuse_unaccepted, summarize};
 use crate::context::for_each_broker;
 use crate::port::timed::WORK;
@@ -45,7 +47,8 @@ impl Rollout<'_> {
         self.verdicts.borrow().latest.clone()
     }
 
-    /// Shows the roll call, if a broker runs in KRaft mode and the cluster is not going back.
+    /// Shows the roll call, if a broker runs in KRaft mode and the cluster is not going back. Before the first restart it
+    /// shows only what our controllers have done to clients.
     ///
     /// # Errors
     /// Blocked: clients are harmed, and that is not accepted.
@@ -56,6 +59,7 @@ impl Rollout<'_> {
         }
         let Some(report) = survey.roll() else { return Ok(()) };
         if !has_anything_to_judge(report) {
+            self.show_side_effects(&survey.controllers);
             return Ok(());
         }
         let roll_call = self.take_roll_call(RollCallOccasion::Inquiry, report, &survey.controllers).await;
@@ -110,7 +114,15 @@ impl Rollout<'_> {
         let mut accepted = self.accepted().clone();
         accepted.extend(earlier.rows.into_iter().flat_map(|row| row.accept));
 
-        let evidence = ClientEvidence { controllers: self.load_controller_counts(), ..ClientEvidence::default() };
+        let phase = if self.load_roll_call(KeptRollCall::AfterFinish).is_some() {
+            HandOverPhase::After
+        } else if survey.controllers.is_any_handed_over() {
+            HandOverPhase::During
+        } else {
+            HandOverPhase::Before
+        };
+        let evidence =
+            ClientEvidence { controllers: self.load_controller_counts(), phase, ..ClientEvidence::default() };
         let evidence = self.add_brokers(RollCallOccasion::Inquiry, survey.brokers.keys().copied(), evidence).await;
         let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &accepted);
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
@@ -177,6 +189,18 @@ impl Rollout<'_> {
         }
     }
 
+    fn show_side_effects(&self, controllers: &ControllerSurvey) {
+        let mut evidence = ClientEvidence::default();
+        evidence.add_controllers(controllers);
+        let rows = evidence.list_side_effects();
+        if !rows.is_empty() {
+            self.console.print("clients that the migration itself has affected:");
+        }
+        for row in &rows {
+            self.console.print(&format_row(row, NAMES_MAX));
+        }
+    }
+
     async fn take_roll_call(
         &self,
         occasion: RollCallOccasion,
@@ -188,12 +212,7 @@ impl Rollout<'_> {
             verdict: Some(report.clients.clone()),
             ..ClientEvidence::default()
         };
-        for machine in &controllers.machines {
-            match machine.status() {
-                Some(status) => _ = evidence.controllers.insert(machine.host.clone(), status.client_requests.clone()),
-                None => evidence.silent_controllers.push(machine.host.clone()),
-            }
-        }
+        evidence.add_controllers(controllers);
         self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
 
         let evidence = self.add_brokers(occasion, report.list(RollPlace::is_migrated).into_iter(), evidence).await;
@@ -235,10 +254,11 @@ impl Rollout<'_> {
         mut evidence: ClientEvidence,
     ) -> ClientEvidence {
         evidence.baseline = self.load_baseline();
+        evidence.baseline.forget_forwarded(&evidence.controllers);
         for (id, reading) in for_each_broker(ids, async |id| self.read_clients(id).await).await {
             let mut history = self.load_history(id);
             if let Ok(reading) = &reading {
-                history.note(reading);
+                history.note(reading, evidence.phase);
                 self.warn_if_unsaved(self.save_history(id, &history));
             }
             let reading = reading.map_err(|failure| failure.to_string());
@@ -248,6 +268,7 @@ impl Rollout<'_> {
                     reading,
                     total: history.sum(),
                     has_gap: history.has_gap,
+                    hand_over: history.hand_over,
                     frequent: SuspectErrors::new(),
                 },
             );
@@ -255,7 +276,7 @@ impl Rollout<'_> {
         evidence
     }
 
-    /// Finds the errors that keep coming at each broker. Those that are accepted, or reported as refusals, are skipped.
+    /// Finds the errors that keep coming at each broker. Those that are accepted, or have a row already, are skipped.
     async fn add_frequent_errors(
         &self,
         occasion: RollCallOccasion,
@@ -267,7 +288,8 @@ impl Rollout<'_> {
             let counters = evidence.brokers.get(&id)?.reading.as_ref().ok()?.counters.as_ref().ok()?;
             let mut suspects = find_suspects(&evidence.baseline, counters);
             suspects.retain(|kind, _| {
-                !refused.contains_key(kind) && !self.accepted().covers(diagnostics::Code::ErrorFrequent, kind)
+                let has_row = refused.contains_key(kind) || evidence.explains_frequent_error(kind);
+                !has_row && !self.accepted().covers(diagnostics::Code::ErrorFrequent, kind)
             });
             if matches!(occasion, RollCallOccasion::Restart(restarted) if restarted != id) {
                 drop_routine(&mut suspects);
@@ -317,6 +339,17 @@ impl Rollout<'_> {
             earlier = later;
         }
         suspects
+    }
+}
+
+impl ClientEvidence {
+    fn add_controllers(&mut self, controllers: &ControllerSurvey) {
+        for machine in &controllers.machines {
+            match machine.status() {
+                Some(status) => _ = self.controllers.insert(machine.host.clone(), status.client_requests.clone()),
+                None => self.silent_controllers.push(machine.host.clone()),
+            }
+        }
     }
 }
 

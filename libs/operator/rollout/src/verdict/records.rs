@@ -70,7 +70,7 @@ fn keep_lost_counts(saved: ControllerCounts, current: &ControllerCounts) -> Cont
     let mut all = current.clone();
     for (host, earlier) in saved {
         let has_begun_again = current.get(&host).is_some_and(|counts| counts.since != earlier.since);
-        let is_empty = earlier.refused.is_empty() && earlier.refused_by_kafka_4.is_empty();
+        let is_empty = earlier == ClientRequestCounts { since: earlier.since, ..ClientRequestCounts::default() };
         if has_begun_again && !is_empty {
             all.insert(format!("{host} (counted from {})", earlier.since), earlier);
         }
@@ -185,7 +185,7 @@ impl Rollout<'_> {
             operator: self.console.name_operator(),
             command: which.describe().to_owned(),
             brokers: Vec::new(),
-            result: Some(super::wording::summarize(&roll_call).to_owned()),
+            result: Some(super::wording::summarize(&roll_call)),
             roll_call: Some(roll_call),
         };
         self.save(which.name_file(), &entry)

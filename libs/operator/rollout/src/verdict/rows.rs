@@ -13,12 +13,15 @@ use metadata_core::id::NodeId;
 use super::baseline::ClusterBaseline;
 use super::error_class::{ErrorClass, classify};
 use super::frequent::SuspectErrors;
-use super::tally::{ClientTally, KindTally};
+use super::tally::{ClientTally, HandOverErrors, HandOverPhase, KindTally};
 use crate::port::ClientReading;
 use crate::wording::name_brokers;
 
 /// How many clients or kinds of software a sentence names.
 const NAMED_MAX: usize = 5;
+
+/// What the name of a row begins with if it is about a tool that writes to ZooKeeper.
+pub(super) const TOOL_WRITE_PREFIX: &str = "ZooKeeper.";
 
 /// When the roll call is taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +44,7 @@ pub(super) struct BrokerEvidence {
     pub(super) total: ClientTally,
     /// Whether the broker was restarted between two readings, so that some counts are lost.
     pub(super) has_gap: bool,
+    pub(super) hand_over: HandOverErrors,
     /// Its errors that keep coming.
     pub(super) frequent: SuspectErrors,
 }
@@ -56,18 +60,19 @@ pub(super) struct ClientEvidence {
     pub(super) silent_controllers: Vec<String>,
     /// What the active controller has seen of topics and groups; `None` after the finalization.
     pub(super) verdict: Option<ClientVerdict>,
+    pub(super) phase: HandOverPhase,
 }
 
 /// The errors of one kind in the whole cluster, and where they were counted.
 #[derive(Default)]
-struct ClusterTally {
-    tally: KindTally,
+pub(super) struct ClusterTally {
+    pub(super) tally: KindTally,
     brokers: Vec<NodeId>,
     controllers: Vec<String>,
 }
 
 impl ClusterTally {
-    fn name_places(&self) -> String {
+    pub(super) fn name_places(&self) -> String {
         let mut places = Vec::new();
         if !self.brokers.is_empty() {
             places.push(name_brokers(&self.brokers));
@@ -79,15 +84,15 @@ impl ClusterTally {
     }
 }
 
-fn sample_of_one(name: impl ToString) -> NameSample {
+pub(super) fn sample_of_one(name: impl ToString) -> NameSample {
     NameSample::from_iter([name.to_string()])
 }
 
-fn format_times(count: u64) -> String {
+pub(super) fn format_times(count: u64) -> String {
     if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }
 
-fn describe_clients(tally: &KindTally) -> String {
+pub(super) fn describe_clients(tally: &KindTally) -> String {
     if tally.clients.is_empty() {
         return "a client whose address is not known".to_owned();
     }
@@ -109,6 +114,7 @@ impl ClientEvidence {
         rows.extend(self.judge_usage());
         rows.extend(self.list_gaps(occasion));
         rows.extend(self.judge_errors());
+        rows.extend(self.list_side_effects());
         rows.extend(self.list_frequent_errors());
         rows.extend(self.list_future_refusals(occasion, accepted));
         rows.retain(|row| row.things.count > 0 || row.subject == RowSubject::Other);
@@ -118,7 +124,9 @@ impl ClientEvidence {
                 !row.accept.is_empty() && row.accept.iter().all(|acceptance| accepted.includes(acceptance));
         }
         rows.sort_by_key(|row| row.answer);
-        RollCall { evidence: self.describe_evidence(), rows }
+        let brokers_counted = self.brokers.values().filter(|broker| !broker.total.counted_for.is_zero()).count();
+        let brokers_uncounted = self.brokers.len() - brokers_counted;
+        RollCall { evidence: self.describe_evidence(), rows, brokers_counted, brokers_uncounted }
     }
 
     /// The refusals that the cluster did not have before the restarts, by kind.
@@ -138,22 +146,22 @@ impl ClientEvidence {
     fn sum_errors(&self) -> BTreeMap<String, ClusterTally> {
         let mut all = self.sum_at_controllers(|counts| &counts.refused);
         let mut at_brokers = BTreeMap::<_, KindTally>::new();
-        for (id, broker) in &self.brokers {
-            for (kind, tally) in &broker.total.errors {
-                at_brokers.entry(kind).or_default().merge(tally, u64::saturating_add);
-                all.entry(kind.clone()).or_default().brokers.push(*id);
+        for id in self.brokers.keys() {
+            for (kind, tally) in self.list_unexplained_errors(*id) {
+                at_brokers.entry(kind.clone()).or_default().merge(&tally, u64::saturating_add);
+                all.entry(kind).or_default().brokers.push(*id);
             }
         }
 
         // Take the maximum instead of the sum, because a request that a broker has forwarded is counted by a controller
         // too.
         for (kind, tally) in at_brokers {
-            all.entry(kind.clone()).or_default().tally.merge(&tally, u64::max);
+            all.entry(kind).or_default().tally.merge(&tally, u64::max);
         }
         all
     }
 
-    fn sum_at_controllers(
+    pub(super) fn sum_at_controllers(
         &self,
         select: fn(&ClientRequestCounts) -> &BTreeMap<String, control_protocol::RequestTally>,
     ) -> BTreeMap<String, ClusterTally> {
@@ -215,14 +223,12 @@ impl ClientEvidence {
         if !new.listeners.is_empty() {
             text += &format!(", on listener {}", abbreviate_list(&new.listeners, NAMED_MAX, new.listeners.len()));
         }
-        let suspects = self.describe_suspect_software(&new.listeners);
         let are_only_handshakes =
             !new.clients.is_empty() && new.clients.values().all(|(client, _)| client.is_in_handshake);
-        if !suspects.is_empty() && !are_only_handshakes {
-            text += &format!(
-                ". Software that has lost connections there: {}",
-                abbreviate_list(&suspects, NAMED_MAX, suspects.len())
-            );
+        for (heading, suspects) in self.describe_suspect_software(&new.listeners) {
+            if !suspects.is_empty() && !are_only_handshakes {
+                text += &format!(". {heading}: {}", abbreviate_list(&suspects, NAMED_MAX, suspects.len()));
+            }
         }
         if !self.baseline.has_counters {
             text += ". It is not known whether that happened before, because this folder has no metrics from then";
@@ -256,13 +262,27 @@ impl ClientEvidence {
     }
 
     fn list_future_refusals(&self, occasion: RollCallOccasion, accepted: &AcceptedFindings) -> Vec<RollCallRow> {
-        let mut rows = Vec::new();
+        let mut details = Vec::new();
         for (kind, requests) in self.sum_at_controllers(|counts| &counts.refused_by_kafka_4) {
             let detail = format!(
                 "Kafka 4 will refuse this after the hand-over. Our controllers have allowed it {}, to {}",
                 format_times(requests.tally.count),
                 describe_clients(&requests.tally)
             );
+            details.push((kind, detail));
+        }
+        for (kind, writes) in self.sum_at_controllers(|counts| &counts.written_to_zookeeper) {
+            let detail = format!(
+                "after finalize this will report success, and change nothing. A tool has written it into ZooKeeper {} since \
+                 the last broker's restart, for {}",
+                format_times(writes.tally.count),
+                describe_clients(&writes.tally)
+            );
+            details.push((format!("{TOOL_WRITE_PREFIX}{kind}"), detail));
+        }
+
+        let mut rows = Vec::new();
+        for (kind, detail) in details {
             let mut row = RollCallRow::new(Harmed, RowSubject::Request, sample_of_one(&kind), detail);
             if occasion == RollCallOccasion::Finalization || accepted.covers(Code::KafkaWillRefuse, &kind) {
                 row.accept = vec![Acceptance::new(Code::KafkaWillRefuse, &kind)];

@@ -60,20 +60,23 @@ impl ClientEvidence {
         rows
     }
 
-    /// Describes the software at these listeners that may be the one being refused, because it has lost connections.
-    /// Each comes with its connections to the migrated brokers, before and now.
-    pub(super) fn describe_suspect_software(&self, listeners: &BTreeSet<String>) -> Vec<String> {
-        let mut suspects = Vec::new();
+    /// Describes the software at these listeners that may be the one being refused, in two lists with their
+    /// headings: that which has lost connections to the migrated brokers, and that which has come and gone, as a job does.
+    pub(super) fn describe_suspect_software(&self, listeners: &BTreeSet<String>) -> [(&'static str, Vec<String>); 2] {
+        let mut lost = Vec::new();
+        let mut gone = Vec::new();
         for software in
             self.list_doubtful_software().into_iter().filter(|software| listeners.contains(&software.listener))
         {
             let before: u64 = self.brokers.keys().filter_map(|id| self.baseline.connected.get(id)?.get(software)).sum();
             let now = self.count_connections(software);
-            if now == 0 || now < before {
-                suspects.push(format!("{} (from {before} to {now})", software.describe()));
+            if now < before {
+                lost.push(format!("{} (from {before} to {now})", software.describe()));
+            } else if now == 0 {
+                gone.push(software.describe());
             }
         }
-        suspects
+        [("Software that has lost connections there", lost), ("Software that has come there and gone", gone)]
     }
 
     fn list_counters(&self) -> impl Iterator<Item = &ClientCounters> {

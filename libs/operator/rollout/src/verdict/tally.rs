@@ -7,7 +7,7 @@ use checks::ClientSoftware;
 use control_protocol::RequestTally;
 use serde::{Deserialize, Serialize};
 
-use super::error_class::is_denial;
+use super::error_class::{comes_without_controller, is_denial};
 use crate::port::{ClientReading, FAILED_LOGIN, RefusedClient};
 
 /// The errors or refusals of one kind.
@@ -126,6 +126,25 @@ impl ClientTally {
     }
 }
 
+/// When a reading is taken, relative to the hand-over.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum HandOverPhase {
+    #[default]
+    Before,
+    /// It has begun. This lasts until the roll call of `finish`, which knows that Kafka's controllers work.
+    During,
+    After,
+}
+
+/// A broker's totals of errors around the hand-over, by kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct HandOverErrors {
+    /// All that it had at its last reading before the hand-over.
+    pub(super) before: BTreeMap<String, u64>,
+    /// Those that were added during it, and that the lack of a controller explains.
+    pub(super) during: BTreeMap<String, u64>,
+}
+
 /// All readings of one broker since its restart into KRaft mode.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BrokerHistory {
@@ -136,10 +155,12 @@ pub(super) struct BrokerHistory {
     current: ClientTally,
     /// Whether a process has ended. What it counted after its last reading is lost.
     pub(super) has_gap: bool,
+    #[serde(default)]
+    pub(super) hand_over: HandOverErrors,
 }
 
 impl BrokerHistory {
-    pub(super) fn note(&mut self, reading: &ClientReading) {
+    pub(super) fn note(&mut self, reading: &ClientReading, phase: HandOverPhase) {
         if reading.process != self.process {
             if !self.process.is_empty() {
                 self.has_gap = true;
@@ -149,6 +170,15 @@ impl BrokerHistory {
             self.process.clone_from(&reading.process);
         }
         self.current.merge(&ClientTally::of(reading), u64::max);
+
+        for (kind, tally) in self.sum().errors {
+            let before = self.hand_over.before.get(&kind).copied().unwrap_or_default();
+            if phase == HandOverPhase::Before {
+                self.hand_over.before.insert(kind, tally.count);
+            } else if phase == HandOverPhase::During && comes_without_controller(&kind) && tally.count > before {
+                self.hand_over.during.insert(kind, tally.count - before);
+            }
+        }
     }
 
     pub(super) fn sum(&self) -> ClientTally {

@@ -1,5 +1,6 @@
 //! Readings of a cluster with two brokers, of which broker 1 has been restarted.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checks::ClientSoftware;
@@ -11,8 +12,9 @@ use metadata_core::id::NodeId;
 use super::baseline::{BrokerBaseline, ClusterBaseline};
 use super::frequent::{READ_AGAIN_AFTER, SuspectErrors, find_suspects, keep_lasting};
 use super::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
-use super::tally::BrokerHistory;
-use super::wording::{RollbackOption, format_row, refuse_unaccepted};
+use super::tally::HandOverPhase::{After, Before, During};
+use super::tally::{BrokerHistory, HandOverPhase};
+use super::wording::{Headline, RollbackOption, choose_headline, format_row, refuse_unaccepted};
 use crate::port::{ClientCounters, ClientReading, ErrorCount, RefusalLog, RefusedClient};
 
 const DENIED: &str = "Produce.TOPIC_AUTHORIZATION_FAILED";
@@ -107,14 +109,23 @@ fn make_baseline(id: i32, before: &ReadingBuilder) -> ClusterBaseline {
 }
 
 fn gather(baseline: ClusterBaseline, after: &[ReadingBuilder]) -> ClientEvidence {
+    gather_in_phases(baseline, &Vec::from_iter(after.iter().map(|reading| (reading.clone(), Before))))
+}
+
+fn gather_in_phases(baseline: ClusterBaseline, after: &[(ReadingBuilder, HandOverPhase)]) -> ClientEvidence {
     let mut history = BrokerHistory::default();
-    for reading in after {
-        history.note(&reading.0);
+    for (reading, phase) in after {
+        history.note(&reading.0, *phase);
         history = serde_json::from_slice(&serde_json::to_vec(&history).unwrap()).unwrap();
     }
-    let reading = Ok(after.last().unwrap().0.clone());
-    let broker =
-        BrokerEvidence { reading, total: history.sum(), has_gap: history.has_gap, frequent: SuspectErrors::new() };
+    let reading = Ok(after.last().unwrap().0.0.clone());
+    let broker = BrokerEvidence {
+        reading,
+        total: history.sum(),
+        has_gap: history.has_gap,
+        hand_over: history.hand_over,
+        frequent: SuspectErrors::new(),
+    };
     ClientEvidence { baseline, brokers: [(NodeId(1), broker)].into(), ..ClientEvidence::default() }
 }
 
@@ -309,7 +320,7 @@ fn only_the_point_of_no_return_waits_for_what_is_unknown_or_ahead() {
     let counts = ClientRequestCounts {
         refused_by_kafka_4: [("CreateTopics.message.format.version".to_owned(), tally.clone())].into(),
         refused: [("CreateTopics.POLICY_VIOLATION".to_owned(), tally)].into(),
-        since: 1,
+        ..ClientRequestCounts::default()
     };
     let mut evidence = gather(make_baseline(1, &quiet()), &[quiet().without_counters()]);
     evidence.controllers = [("c1".to_owned(), counts)].into();
@@ -433,4 +444,123 @@ fn an_error_that_clients_retry_counts_if_it_keeps_coming() {
         }
         assert_eq!(!suspects.is_empty(), expected, "{what}");
     }
+}
+
+fn count_at_controller(kind: &str, client: &str) -> BTreeMap<String, RequestTally> {
+    [(kind.to_owned(), RequestTally { count: 2, last_at: 0, clients: [client.to_owned()].into() })].into()
+}
+
+fn list_side_effects(roll_call: &RollCall) -> Vec<&str> {
+    let rows = roll_call.rows.iter().filter(|row| row.is_caused_by_migration);
+    rows.flat_map(|row| &row.things.names).map(String::as_str).collect()
+}
+
+#[test]
+fn what_our_controllers_do_to_a_client_is_shown_and_stops_nothing() {
+    const CLIENT: &str = "User:canary at 10.0.0.9";
+    type Select = fn(&mut ClientRequestCounts) -> &mut BTreeMap<String, RequestTally>;
+    let rows: [(&str, Select, bool); 4] = [
+        ("Metadata.NETWORK_EXCEPTION", |counts| &mut counts.refused, true),
+        ("CreatePartitions.INVALID_REPLICA_ASSIGNMENT", |counts| &mut counts.assigned_to_controller, true),
+        ("CreateTopics.UNKNOWN_SERVER_ERROR", |counts| &mut counts.failed_in_hooks, true),
+        ("CreateTopics.POLICY_VIOLATION", |counts| &mut counts.vetoed_by_hooks, false),
+    ];
+    for (kind, select, is_shown) in rows {
+        let mut counts = ClientRequestCounts::default();
+        *select(&mut counts) = count_at_controller(kind, CLIENT);
+        // The broker that has forwarded the requests counts each of their topics.
+        let mut evidence = gather(make_baseline(1, &quiet()), &[quiet().counted(kind, 6)]);
+        evidence.controllers.insert("c1".to_owned(), counts);
+        assert!(list_blockers(&evidence, RollCallOccasion::Finalization, "").is_empty(), "{kind}");
+
+        let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &AcceptedFindings::default());
+        assert_eq!(list_side_effects(&roll_call), Vec::from_iter(is_shown.then_some(kind)));
+        assert_eq!(roll_call.rows.iter().any(|row| row.detail.contains(CLIENT)), is_shown, "{kind}");
+        assert_eq!(choose_headline(&roll_call) == Headline::SideEffects, is_shown, "{kind}");
+    }
+}
+
+#[test]
+fn a_side_effect_hides_no_real_refusal_of_its_kind() {
+    const KIND: &str = "CreatePartitions.INVALID_REPLICA_ASSIGNMENT";
+    let ours =
+        ClientRequestCounts { assigned_to_controller: count_at_controller(KIND, "10.0.0.9"), ..Default::default() };
+    let both = ClientRequestCounts { refused: count_at_controller(KIND, "10.0.0.7"), ..ours.clone() };
+    for (what, counts, phase) in [("at our controller", both, Before), ("at Kafka's", ours, After)] {
+        let readings = [(quiet().counted(KIND, 2), Before), (quiet().counted(KIND, 4), phase)];
+        let mut evidence = gather_in_phases(make_baseline(1, &quiet()), &readings);
+        evidence.controllers.insert("c1".to_owned(), counts);
+        assert_eq!(list_blockers(&evidence, RollCallOccasion::Inquiry, "").len(), 1, "{what}");
+    }
+}
+
+#[test]
+fn only_what_the_lack_of_a_controller_explains_is_put_down_to_the_hand_over() {
+    const FAILED: &str = "CreateTopics.UNKNOWN_SERVER_ERROR";
+    // The totals before, during and after the hand-over; whether it is the cause of any, and whether any stops a run.
+    for (kind, totals, is_side_effect, is_blocking) in [
+        (FAILED, [0, 3, 3], true, false),
+        ("DeleteTopics.REQUEST_TIMED_OUT", [0, 3, 3], true, false),
+        (FAILED, [3, 3, 3], false, true),
+        (FAILED, [0, 3, 4], true, true),
+        ("Produce.UNKNOWN_SERVER_ERROR", [0, 3, 3], false, true),
+        ("CreateTopics.INVALID_CONFIG", [0, 3, 3], false, true),
+    ] {
+        let readings = totals.map(|total| quiet().counted(kind, total)).into_iter().zip([Before, During, After]);
+        let evidence = gather_in_phases(make_baseline(1, &quiet()), &Vec::from_iter(readings));
+        let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &AcceptedFindings::default());
+        assert_eq!(list_side_effects(&roll_call) == [kind], is_side_effect, "{kind} {totals:?}");
+        assert_eq!(roll_call.rows.iter().any(|row| row.is_blocking()), is_blocking, "{kind} {totals:?}");
+    }
+}
+
+#[test]
+fn a_refusal_that_old_brokers_have_only_forwarded_does_not_excuse_itself() {
+    const KIND: &str = "CreateTopics.INVALID_CONFIG";
+    for (at_old_broker, is_new) in [(2, true), (3, false)] {
+        let mut evidence = gather(make_baseline(1, &quiet().counted(KIND, at_old_broker)), &[quiet()]);
+        let counts = ClientRequestCounts {
+            refused: count_at_controller(KIND, "10.0.0.9"),
+            returned_through_old_brokers: [(KIND.to_owned(), 2)].into(),
+            ..ClientRequestCounts::default()
+        };
+        evidence.controllers.insert("c1".to_owned(), counts);
+        evidence.baseline.forget_forwarded(&evidence.controllers);
+        assert_eq!(evidence.list_new_refusals().contains_key(KIND), is_new, "{at_old_broker}");
+    }
+}
+
+#[test]
+fn a_tool_that_writes_to_zookeeper_must_be_accepted_before_finalize() {
+    const TOOL: &str = "KAFKA_WILL_REFUSE:ZooKeeper.credentials";
+    let mut evidence = gather(make_baseline(1, &quiet()), &[quiet()]);
+    let written_to_zookeeper = count_at_controller("credentials", "user alice");
+    evidence.controllers.insert("c1".to_owned(), ClientRequestCounts { written_to_zookeeper, ..Default::default() });
+    assert!(list_blockers(&evidence, RollCallOccasion::Inquiry, "").is_empty());
+    assert_eq!(list_blockers(&evidence, RollCallOccasion::Finalization, ""), [TOOL]);
+    assert!(list_blockers(&evidence, RollCallOccasion::Finalization, TOOL).is_empty());
+}
+
+#[test]
+fn the_headline_does_not_go_beyond_the_brokers_that_were_read() {
+    let blind = || quiet().without_counters();
+    for (first, second, expected) in [
+        (quiet(), quiet(), Headline::NoHarmSeen),
+        (quiet(), blind(), Headline::PartlyKnown),
+        (blind(), blind(), Headline::Unknown),
+        (blind(), blind().logged("Produce.v2", None, "10.0.0.7", 1), Headline::Harmed),
+    ] {
+        let mut evidence = gather(make_baseline(1, &quiet()), &[first]);
+        let other = gather(ClusterBaseline::default(), &[second]).brokers.remove(&NodeId(1)).unwrap();
+        evidence.brokers.insert(NodeId(2), other);
+        let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &AcceptedFindings::default());
+        assert_eq!(choose_headline(&roll_call), expected);
+    }
+}
+
+#[test]
+fn software_that_had_no_connection_has_lost_none() {
+    let after = quiet().failed_logins("SCRAM", "10.0.0.7", 1).connected("2.3.0", 0);
+    let suspects = gather(make_baseline(1, &quiet()), &[after]).describe_suspect_software(&["SCRAM".to_owned()].into());
+    assert_eq!(suspects.map(|(_, software)| software.len()), [0, 1]);
 }

@@ -3,6 +3,8 @@
 use control_protocol::verdict::{ClientAnswer, RollCall, RollCallRow};
 use diagnostics::{Code, Failure, OperatorAction};
 
+use super::rows::TOOL_WRITE_PREFIX;
+
 /// How many rows an error message spells out.
 const REASONS_MAX: usize = 10;
 
@@ -18,16 +20,51 @@ pub(super) enum RollbackOption {
 }
 
 /// The result in a few words. It never says that all is well, because some clients may not have been seen.
-pub(super) fn summarize(roll_call: &RollCall) -> &'static str {
-    let harmed = Vec::from_iter(roll_call.rows.iter().filter(|row| row.answer == ClientAnswer::Harmed));
-    if harmed.is_empty() {
-        "no harm was seen"
-    } else if harmed.iter().any(|row| row.is_blocking()) {
-        "SOME ARE HARMED"
-    } else if harmed.iter().all(|row| row.is_accepted) {
-        "some are harmed, which you have accepted"
+pub(super) fn summarize(roll_call: &RollCall) -> String {
+    match choose_headline(roll_call) {
+        Headline::Harmed => "SOME ARE HARMED".to_owned(),
+        Headline::HarmAhead => "some will be harmed at the end of the migration".to_owned(),
+        Headline::HarmAccepted => "some are harmed, which you have accepted".to_owned(),
+        Headline::SideEffects => "the migration itself has affected some".to_owned(),
+        Headline::Unknown => "not known, because errors were looked for at no broker".to_owned(),
+        Headline::PartlyKnown => {
+            let RollCall { brokers_counted, brokers_uncounted, .. } = roll_call;
+            let all = brokers_counted + brokers_uncounted;
+            format!("no harm was seen at {brokers_counted} of {all} brokers, and the rest is not known")
+        }
+        Headline::NoHarmSeen => "no harm was seen".to_owned(),
+    }
+}
+
+/// What a roll call says first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Headline {
+    Harmed,
+    HarmAhead,
+    HarmAccepted,
+    SideEffects,
+    Unknown,
+    PartlyKnown,
+    NoHarmSeen,
+}
+
+pub(super) fn choose_headline(roll_call: &RollCall) -> Headline {
+    let is_harmed = |row: &&RollCallRow| row.answer == ClientAnswer::Harmed && !row.is_caused_by_migration;
+    let harmed = Vec::from_iter(roll_call.rows.iter().filter(is_harmed));
+    if harmed.iter().any(|row| row.is_blocking()) {
+        Headline::Harmed
+    } else if harmed.iter().any(|row| !row.is_accepted) {
+        Headline::HarmAhead
+    } else if !harmed.is_empty() {
+        Headline::HarmAccepted
+    } else if roll_call.rows.iter().any(|row| row.is_caused_by_migration) {
+        Headline::SideEffects
+    } else if roll_call.brokers_counted == 0 {
+        Headline::Unknown
+    } else if roll_call.brokers_uncounted > 0 {
+        Headline::PartlyKnown
     } else {
-        "some will be harmed after the hand-over"
+        Headline::NoHarmSeen
     }
 }
 
@@ -47,10 +84,17 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) 
 
     let has_code = |code| blocking.iter().flat_map(|row| &row.accept).any(|acceptance| acceptance.code() == code);
     let is_refused = has_code(Code::ClientsRefused) || has_code(Code::ErrorFrequent);
+    let is_tool = |row: &RollCallRow| row.things.names.iter().any(|name| name.starts_with(TOOL_WRITE_PREFIX));
+    let has_tool = blocking.iter().any(|row| is_tool(row));
+    let will_be_refused = blocking
+        .iter()
+        .any(|row| !is_tool(row) && row.accept.iter().any(|acceptance| acceptance.code() == Code::KafkaWillRefuse));
     let what = if is_refused {
         "the cluster refuses clients in a new way"
-    } else if has_code(Code::KafkaWillRefuse) {
+    } else if will_be_refused {
         "clients send requests that Kafka 4 will refuse"
+    } else if has_tool {
+        "a tool still writes to ZooKeeper"
     } else {
         "it is not known whether clients are refused"
     };
@@ -63,8 +107,11 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) 
         failure = failure.why(format!("and {} more, which `zk2kraft status --json` has", blocking.len() - REASONS_MAX));
     }
 
-    if is_refused || has_code(Code::KafkaWillRefuse) {
+    if is_refused || will_be_refused {
         failure = failure.next("upgrade or correct those clients; docs/guides/troubleshooting.md has the usual causes. A count is a total, so it stops growing once that is done");
+    }
+    if has_tool {
+        failure = failure.next("find the script or role that made those changes, and give its tool --bootstrap-server in place of ZooKeeper's address");
     }
     if has_code(Code::ClientsUnknown) {
         failure = failure.next("let those brokers offer JMX: see CLIENTS_UNKNOWN in docs/guides/troubleshooting.md");

@@ -13,6 +13,12 @@ pub struct RollCall {
     pub evidence: Vec<String>,
     /// The rows, sorted by their [`ClientAnswer`].
     pub rows: Vec<RollCallRow>,
+    /// At how many brokers in KRaft mode errors were looked for.
+    #[serde(default)]
+    pub brokers_counted: usize,
+    /// At how many they could not be.
+    #[serde(default)]
+    pub brokers_uncounted: usize,
 }
 
 /// The three things that can be known of a client.
@@ -92,12 +98,23 @@ pub struct RollCallRow {
     pub accept: Vec<Acceptance>,
     /// Whether the operator has accepted all of that.
     pub is_accepted: bool,
+    /// Whether the migration itself is the cause, and neither the client nor the new release. Such a row stops nothing.
+    #[serde(default)]
+    pub is_caused_by_migration: bool,
 }
 
 impl RollCallRow {
     /// A row that stops nothing.
     pub fn new(answer: ClientAnswer, subject: RowSubject, things: NameSample, detail: impl Into<String>) -> Self {
-        Self { answer, subject, things, detail: detail.into(), accept: Vec::new(), is_accepted: false }
+        Self {
+            answer,
+            subject,
+            things,
+            detail: detail.into(),
+            accept: Vec::new(),
+            is_accepted: false,
+            is_caused_by_migration: false,
+        }
     }
 
     /// Whether the migration must not go on because of it.

@@ -1,5 +1,6 @@
 //! Keeps the [`ClientRequestCounts`] in a file, so that a restart of the controller does not hide earlier refusals.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,11 +13,13 @@ use kafka_common::KafkaError;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
 use kafka_wire::server::{ListenerRefusal, Request, RequestCaller, Response};
-use metadata_core::id::TimestampMs;
+use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::stored_format::{FormatVersion, UnreadableData};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
+use super::assignments::list_assigned_nodes;
+use super::tool_writes::ToolWrite;
 use super::{add_request, describe_client, kafka_4};
 
 const FILE: &str = "client-requests.json";
@@ -30,6 +33,9 @@ pub(crate) struct ClientRequestCounter {
     path: PathBuf,
     target: TargetRelease,
     has_hooks: bool,
+    controller_ids: BTreeSet<NodeId>,
+    /// Whether any broker runs in KRaft mode.
+    is_any_migrated: Box<dyn Fn() -> bool + Send + Sync>,
     counts: parking_lot::Mutex<ClientRequestCounts>,
     changed: Notify,
     /// What the file holds. It is locked during a write, so that older counts never replace newer ones.
@@ -54,6 +60,8 @@ impl ClientRequestCounter {
             path,
             target,
             has_hooks: false,
+            controller_ids: BTreeSet::new(),
+            is_any_migrated: Box::new(|| false),
             counts: counts.into(),
             changed: Notify::new(),
             saved: saved.into(),
@@ -65,9 +73,30 @@ impl ClientRequestCounter {
         counter
     }
 
-    /// A program's veto is meant, and is not harm that the migration has done. So POLICY_VIOLATION is not counted if it has hooks.
+    /// A program's veto is meant, and a hook that fails is not the client's fault. So both are counted apart from refusals.
     pub(crate) fn with_hooks(self, hooks: &WriteHooks) -> Self {
         Self { has_hooks: !hooks.is_empty(), ..self }
+    }
+
+    /// Sets what it must know of the cluster.
+    pub(crate) fn with_cluster(
+        self,
+        controller_ids: BTreeSet<NodeId>,
+        is_any_migrated: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { controller_ids, is_any_migrated: Box::new(is_any_migrated), ..self }
+    }
+
+    /// Counts changes that a tool has written into ZooKeeper.
+    pub(crate) fn note_tool_writes(&self, writes: BTreeSet<ToolWrite>) {
+        for (kind, entity) in writes {
+            add_request(&mut self.counts.lock().written_to_zookeeper, kind, &entity, now_ms());
+            self.changed.notify_one();
+        }
+    }
+
+    fn assigns_to_controller(&self, request: &Request) -> bool {
+        list_assigned_nodes(request).iter().any(|id| self.controller_ids.contains(id))
     }
 
     /// A warning if the file could not be read, and is still there.
@@ -130,10 +159,7 @@ impl ClientRequestCounter {
 
 impl AnswerObserver for ClientRequestCounter {
     fn note_answer(&self, client: &RequestCaller, request: &Request, version: i16, response: &Response) {
-        let mut error_codes = response.client_error_codes();
-        if self.has_hooks {
-            error_codes.retain(|code| KafkaError::of_code(*code) != Some(KafkaError::PolicyViolation));
-        }
+        let error_codes = response.list_client_errors();
         let reasons = match self.target {
             TargetRelease::Kafka4 => kafka_4::find_reasons_to_refuse(request, version, response),
             TargetRelease::Kafka3_9 => Default::default(),
@@ -142,11 +168,27 @@ impl AnswerObserver for ClientRequestCounter {
             return;
         }
 
+        // The address in a forwarded request has no port.
+        let is_through_old_broker = client.address.port() == 0 && !(self.is_any_migrated)();
         let client = describe_client(client.address.ip(), Some(&client.principal));
         let mut counts = self.counts.lock();
-        for code in error_codes {
-            let error = KafkaError::of_code(code).unwrap_or(KafkaError::UnknownServerError);
-            add_request(&mut counts.refused, &format!("{}.{error}", request.name()), &client, now_ms());
+        for code in BTreeSet::from_iter(&error_codes) {
+            let error = KafkaError::of_code(*code).unwrap_or(KafkaError::UnknownServerError);
+            let kind = format!("{}.{error}", request.name());
+            let tallies = match error {
+                KafkaError::PolicyViolation if self.has_hooks => &mut counts.vetoed_by_hooks,
+                KafkaError::UnknownServerError if self.has_hooks => &mut counts.failed_in_hooks,
+                KafkaError::InvalidReplicaAssignment if self.assigns_to_controller(request) => {
+                    &mut counts.assigned_to_controller
+                }
+                _ => &mut counts.refused,
+            };
+            add_request(tallies, &kind, &client, now_ms());
+            if is_through_old_broker {
+                let items = error_codes.iter().filter(|other| *other == code).count();
+                let total = counts.returned_through_old_brokers.entry(kind).or_default();
+                *total = total.saturating_add(items as u64);
+            }
         }
         for reason in reasons {
             add_request(&mut counts.refused_by_kafka_4, &format!("{}.{reason}", request.name()), &client, now_ms());
@@ -172,9 +214,9 @@ fn now_ms() -> i64 {
 #[cfg(test)]
 mod on_files {
     use kafka_common::KafkaPrincipal;
-    use kafka_protocol::messages::create_topics_request::CreatableTopic;
+    use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
     use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
-    use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
+    use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, CreateTopicsResponse};
 
     use super::*;
 
@@ -184,30 +226,60 @@ mod on_files {
     }
 
     fn answer_with(counter: &ClientRequestCounter, codes: [i16; 3]) {
+        answer_assignment(counter, 1, codes);
+    }
+
+    fn answer_assignment(counter: &ClientRequestCounter, replica: i32, codes: [i16; 3]) {
         let alice = RequestCaller {
             address: ([10, 0, 0, 7], 0).into(),
             principal: KafkaPrincipal::user("alice"),
             token_authenticated: false,
             client_id: String::new(),
         };
-        let request = CreateTopicsRequest::default().with_topics(vec![CreatableTopic::default(); 3]);
+        let assignment = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(replica)]);
+        let topic = CreatableTopic::default().with_assignments(vec![assignment]);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic; 3]);
         let results = codes.map(|code| CreatableTopicResult::default().with_error_code(code));
         let response = CreateTopicsResponse::default().with_topics(results.into());
         counter.note_answer(&alice, &Request::CreateTopics(request), 1, &Response::CreateTopics(response));
     }
 
     #[test]
-    fn a_programs_veto_is_not_a_refusal_but_a_failed_hook_is() {
+    fn neither_a_programs_veto_nor_a_failed_hook_is_a_refusal() {
         let folder = tempfile::tempdir().unwrap();
         let count = |hooks: &WriteHooks| {
             let counter = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4).with_hooks(hooks);
             answer_with(&counter, [0, 44, -1]);
-            Vec::from_iter(counter.read().refused.into_keys())
+            let counts = counter.read();
+            [counts.refused.len(), counts.vetoed_by_hooks.len(), counts.failed_in_hooks.len()]
         };
         let mut hooks = WriteHooks::default();
-        assert_eq!(count(&hooks), ["CreateTopics.POLICY_VIOLATION", "CreateTopics.UNKNOWN_SERVER_ERROR"]);
+        assert_eq!(count(&hooks), [2, 0, 0]);
         hooks.set_placer(Arc::new(metadata_core::hooks::StripedPlacer::new()));
-        assert_eq!(count(&hooks), ["CreateTopics.UNKNOWN_SERVER_ERROR"]);
+        assert_eq!(count(&hooks), [0, 1, 1]);
+    }
+
+    #[test]
+    fn a_replica_on_a_controller_is_not_the_clients_fault() {
+        let folder = tempfile::tempdir().unwrap();
+        for (replica, expected) in [(3000, [0, 1]), (7, [1, 0])] {
+            let counter = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4)
+                .with_cluster([NodeId(3000)].into(), || false);
+            answer_assignment(&counter, replica, [0, 0, KafkaError::InvalidReplicaAssignment.code()]);
+            let counts = counter.read();
+            assert_eq!([counts.refused.len(), counts.assigned_to_controller.len()], expected, "{replica}");
+        }
+    }
+
+    #[test]
+    fn errors_that_old_brokers_forward_are_counted_as_in_their_metrics() {
+        let folder = tempfile::tempdir().unwrap();
+        for (is_any_migrated, expected) in [(false, 2), (true, 0)] {
+            let counter = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4)
+                .with_cluster(BTreeSet::new(), move || is_any_migrated);
+            create_topics(&counter);
+            assert_eq!(counter.read().returned_through_old_brokers.values().sum::<u64>(), expected);
+        }
     }
 
     #[tokio::test]

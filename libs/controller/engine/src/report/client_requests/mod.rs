@@ -1,7 +1,10 @@
-//! Totals of the requests that this controller has refused its clients, and of those that Kafka 4 will refuse.
+//! Totals of the requests that this controller has refused its clients, and of what will stop working at the end of the
+//! migration: requests that Kafka 4 refuses, and tools that write to ZooKeeper.
 
+mod assignments;
 mod counter;
 mod kafka_4;
+mod tool_writes;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,6 +14,7 @@ use kafka_common::KafkaPrincipal;
 use metadata_core::foreign_text::{PrintableText, excerpt};
 
 pub(crate) use self::counter::ClientRequestCounter;
+pub(crate) use self::tool_writes::{ToolWriteWatch, list_tool_writes};
 
 /// How many kinds of refusals are counted by name. There is a limit because any client can make up new kinds.
 const KINDS_MAX: usize = 100;
