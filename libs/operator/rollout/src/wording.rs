@@ -12,11 +12,9 @@ use crate::broker_file::find_ignored_edits;
 use crate::port::BrokerState;
 
 /// What admin clients may notice while only some brokers are in KRaft mode, and the others lack the forwarding agent.
-/// The figures are from docs/guides/kafka-4.md.
-pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, an admin client may fail with NOT_CONTROLLER to create or delete topics, or to add \
-                                 partitions. Expect this with any library but Kafka's Java client, which never failed in our tests. With kafkajs about half \
-                                 of such requests failed. It is worse at a listener for mTLS. To avoid this, use migration mode, which restarts each broker twice: \
-                                 see docs/guides/kafka-4.md.";
+pub const ADMIN_CLIENTS: &str = "Some brokers lack the forwarding agent. Until the last of them is restarted, an admin client may fail with NOT_CONTROLLER \
+                                 to create or delete topics, or to add partitions. Expect this with any library but Kafka's Java client. It is worse at a \
+                                 listener for mTLS: see docs/reference/limits.md.";
 
 /// The way back when most of the controllers' logs are lost.
 pub(crate) const GO_BACK_BY_HAND: &str = "go back as in docs/guides/going-back.md, \"Without a data directory\"";

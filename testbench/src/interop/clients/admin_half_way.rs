@@ -29,7 +29,7 @@ const CLIENTS_AT_ONCE: usize = 4;
 /// How long a change may take to reach a broker.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
 
-/// The one error that docs/guides/kafka-4.md announces, in the words of each library.
+/// The one error that docs/reference/limits.md announces, in the words of each library.
 const ANNOUNCED: [&str; 3] = ["NOT_CONTROLLER", "not the correct controller", "NotControllerError"];
 
 /// A client drops its connection to a node that one of the brokers does not list.

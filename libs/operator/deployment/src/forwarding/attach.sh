@@ -126,7 +126,12 @@ keep_attached() {
     while :; do
         find_process "$1"
         if [ -n "$pid" ] && { catches_quit || has_socket; }; then
-            as_user grep -qs '^ *process\.roles' "$1" || echo "process $pid: $(order_agent "$2" "$3" 2>&1)" >&2
+            as_user grep -qs '^ *process\.roles' "$1" || for pause in 2 10 0; do
+                answer=$(order_agent "$2" "$3" 2>&1) || true
+                echo "process $pid: $answer" >&2
+                { [ "$answer" != ok ] && [ -d "/proc/$pid" ]; } || break
+                sleep $pause
+            done
             while [ -d "/proc/$pid" ]; do sleep 1; done
         fi
         sleep 0.5

@@ -168,8 +168,7 @@ impl AnswerObserver for ClientRequestCounter {
             return;
         }
 
-        // The address in a forwarded request has no port.
-        let is_through_old_broker = client.address.port() == 0 && !(self.is_any_migrated)();
+        let is_through_old_broker = client.is_forwarded() && !(self.is_any_migrated)();
         let client = describe_client(client.address.ip(), Some(&client.principal));
         let mut counts = self.counts.lock();
         for code in BTreeSet::from_iter(&error_codes) {
