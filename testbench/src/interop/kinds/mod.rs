@@ -2,6 +2,7 @@
 //! with the commands of README, while clients produce, consume and use transactions. A migration takes minutes, so each
 //! cluster has several features that don't depend on each other.
 
+mod agent_cost;
 mod cluster_in_use;
 mod control_plane;
 mod custom_controller;
@@ -32,6 +33,7 @@ pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
         scenario!("tutorial", tutorial::run),
         scenario!("forwarding-agent", forwarding_agent::run),
         scenario!("unnoticed", unnoticed::run),
+        scenario!("agent-cost", agent_cost::run),
     ],
     sample: &["own-authorizer"],
 };

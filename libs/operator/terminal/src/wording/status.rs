@@ -347,6 +347,7 @@ mod tests {
                 rack: None,
                 malformed: Some("no port".into()),
             }],
+            relayed_brokers: Default::default(),
             served: Some(vec![
                 ServedReport { id: 1, ..ServedReport::default() },
                 ServedReport { id: 3, lacks: vec!["has not asked".into()], ..ServedReport::default() },
