@@ -22,7 +22,7 @@ use kafka_protocol::messages::{
 use kafka_wire::convert::text;
 use metadata_core::image::ConfigResourceType;
 use testbed::kafka::acl::{ALLOW, ANY, LITERAL, READ, TOPIC};
-use testbed::kafka::{check_code, check_codes, topic_name};
+use testbed::kafka::{TestedRelease, check_code, check_codes, topic_name};
 
 use super::listed_nodes::{ListedNodes, check_nodes, check_real_controller_is_named};
 
@@ -34,7 +34,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .setting("super.users", "User:ANONYMOUS")
         .controller_setting("zk2kraft.accept.super.users", "true");
-    let cluster = TestCluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.take_over().await?;
     let itself = async |controller: i32| Some(ListedNodes { ids: cluster.broker_ids(), controller });
@@ -50,6 +50,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     cluster.roll_back().await?;
     check_real_controller_is_named(&cluster, "after the rollback").await;
+    // `init` chooses this for these releases, but the file of a controller that is started by hand lacks it.
+    if (TestedRelease::V3_5..=TestedRelease::V3_8).contains(&run.from) {
+        cluster.controllers.set("zk2kraft.metadata.version", "3.7-IV3")?;
+    }
     // An agent that was left behind would hide this controller too, because it has the same id.
     cluster.take_over_by_hand().await?;
     let ours = async |_: i32| Some(ListedNodes { ids: vec![0, 1, FIRST_CONTROLLER], controller: FIRST_CONTROLLER });
