@@ -57,10 +57,11 @@ pub(crate) async fn copy(
     check: &CopyCheck,
 ) -> Result<Position> {
     progress.send_replace(CopyProgress::default());
-    let loaded = Some(check.begin(zookeeper.capability().trusts_load(claimed)).await?);
+    let epoch = claimed.leadership.kraft.epoch;
+    let loaded = Some(check.begin(epoch, zookeeper.capability().trusts_load(claimed)).await?);
     let mut sink = LogAppender {
         log,
-        epoch: claimed.leadership.kraft.epoch,
+        epoch,
         chunker: AppendChunker::default(),
         in_flight: VecDeque::new(),
         batches: 0,

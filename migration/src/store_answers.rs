@@ -9,12 +9,13 @@ use async_trait::async_trait;
 use metadata_core::brokers::AssignedReplicas;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::foreign_text::PrintableText;
-use metadata_core::id::{NodeId, Position, TimestampMs};
+use metadata_core::id::{KRaftLeaderEpoch, NodeId, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage, ReplayError};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, RecordSink};
+use parking_lot::Mutex;
 
 /// Checks that the store asks for the copy if and only if the log has copied nothing.
 ///
@@ -71,29 +72,42 @@ const DIFFERING_COPIES_MAX: u32 = 5;
 /// How many of the entities that differ are named.
 const DIFFERENCES_NAMED: usize = 5;
 
+type ReplicasByBroker = BTreeMap<NodeId, u64>;
+
 /// Checks what a copy has loaded against a second reading of the store, so that the full sync after the copy deletes nothing that
 /// the copy has missed.
 pub(crate) struct CopyCheck {
     projection: Arc<dyn StoreProjection>,
     assigned_replicas: Arc<dyn AssignedReplicas>,
+    /// The last count that no copy has used yet, and the epoch in which it was made.
+    unused_count: Mutex<Option<(KRaftLeaderEpoch, ReplicasByBroker)>>,
     differing_copies: AtomicU32,
 }
 
 impl CopyCheck {
     pub(crate) fn new(projection: Arc<dyn StoreProjection>, assigned_replicas: Arc<dyn AssignedReplicas>) -> Self {
-        Self { projection, assigned_replicas, differing_copies: AtomicU32::new(0) }
+        Self { projection, assigned_replicas, unused_count: Mutex::new(None), differing_copies: AtomicU32::new(0) }
+    }
+
+    /// Keeps a count from before the claim, so that the brokers don't wait for another one while they have no controller.
+    pub(crate) fn keep_count(&self, epoch: KRaftLeaderEpoch, assigned: ReplicasByBroker) {
+        *self.unused_count.lock() = Some((epoch, assigned));
     }
 
     /// Call this after the claim, and before the load.
     ///
     /// ZooKeeper is not compared as a whole, because that would double the time in which its brokers have no controller. Its first sync
     /// deletes no settings, so it is enough to count the replicas. That is done first, because brokers may still create topics.
-    pub(crate) async fn begin(&self, is_load_trusted: bool) -> Result<LoadedContent> {
+    pub(crate) async fn begin(&self, epoch: KRaftLeaderEpoch, is_load_trusted: bool) -> Result<LoadedContent> {
         if !is_load_trusted {
             return Ok(LoadedContent::Metadata(Ok(Box::new(MetadataDelta::new(&MetadataImage::empty())))));
         }
-        let assigned = self.assigned_replicas.count_assigned_replicas().await?;
-        Ok(LoadedContent::MissingReplicas(assigned))
+        let kept = self.unused_count.lock().take();
+        let assigned = match kept {
+            Some((counted_in, assigned)) if counted_in == epoch => assigned,
+            _ => self.assigned_replicas.count_assigned_replicas().await?,
+        };
+        Ok(LoadedContent::Replicas { assigned, loaded: BTreeMap::new() })
     }
 
     /// Checks that the load has missed nothing. `position` is the position that the load returned.
@@ -127,8 +141,13 @@ impl CopyCheck {
             LoadedContent::Metadata(Err(error)) => {
                 return Ok(Some(format!("the store has returned records that don't fit together ({error})")));
             }
-            LoadedContent::MissingReplicas(by_broker) => {
-                let missing: u64 = by_broker.values().sum();
+            LoadedContent::Replicas { assigned, loaded } => {
+                if count_missing_replicas(&assigned, &loaded) == 0 {
+                    return Ok(None);
+                }
+                // A topic may have been deleted or reassigned since the count.
+                let assigned = self.assigned_replicas.count_assigned_replicas().await?;
+                let missing = count_missing_replicas(&assigned, &loaded);
                 return Ok((missing > 0).then(|| format!("the copy lacks {missing} of the replicas in the store")));
             }
         };
@@ -149,12 +168,16 @@ impl CopyCheck {
     }
 }
 
+fn count_missing_replicas(assigned: &ReplicasByBroker, loaded: &ReplicasByBroker) -> u64 {
+    assigned.iter().map(|(broker, count)| count.saturating_sub(loaded.get(broker).copied().unwrap_or(0))).sum()
+}
+
 /// What a load has returned so far.
 pub(crate) enum LoadedContent {
     /// All of it, or the first record that could not be replayed, for example a partition whose topic was missed.
     Metadata(Result<Box<MetadataDelta>, ReplayError>),
-    /// For each broker, how many of its replicas it has not returned yet.
-    MissingReplicas(BTreeMap<NodeId, u64>),
+    /// How many replicas the store had before the load, and how many it has returned.
+    Replicas { assigned: ReplicasByBroker, loaded: ReplicasByBroker },
 }
 
 impl LoadedContent {
@@ -166,11 +189,11 @@ impl LoadedContent {
                 }
             }
             Self::Metadata(Err(_)) => {}
-            Self::MissingReplicas(by_broker) => {
+            Self::Replicas { loaded, .. } => {
                 for versioned in records {
                     let MetadataRecord::Partition(partition) = &versioned.record else { continue };
                     for broker in &partition.replicas {
-                        by_broker.entry(*broker).and_modify(|missing| *missing = missing.saturating_sub(1));
+                        *loaded.entry(*broker).or_default() += 1;
                     }
                 }
             }

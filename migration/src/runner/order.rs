@@ -220,7 +220,9 @@ impl OrderContext {
 
     async fn assess_brokers(&self, leadership: KraftLeadership) -> Result<DriverEvent> {
         let present = WatchState::wait_for_current(self.registry.brokers.subscribe(), "/brokers/ids").await?;
-        self.registry.update_assigned_replicas(self.assigned_replicas.count_assigned_replicas().await?);
+        let assigned = self.assigned_replicas.count_assigned_replicas().await?;
+        self.copy_check.keep_count(leadership.epoch, assigned.clone());
+        self.registry.update_assigned_replicas(assigned);
         if let Some((channel, listener)) = &self.channel {
             let image = self.log.image();
             let receivers = in_zookeeper_mode(&image, listener).map(|(receiver, _)| receiver);

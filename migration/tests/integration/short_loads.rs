@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use broker_registry::BrokerServiceKind;
-use metadata_core::brokers::AssignedReplicas;
+use metadata_core::brokers::{AssignedReplicas, BrokerPresence};
 use metadata_core::contract::{ChangeWorkload, MemLog, MemStore, StoreMutant};
 use metadata_core::error::Result;
 use metadata_core::id::{NodeId, Position, TimestampMs};
@@ -87,35 +87,71 @@ async fn a_store_cannot_exempt_its_load_from_the_comparison() {
     end(handle, task).await;
 }
 
-/// Counts the replicas in the store, but only after the claim, so that the claim waits for no broker.
-struct ReplicasOnceClaimed(MemStore, Arc<Calls>);
+/// Counts the replicas in the store.
+struct ReplicaCounter {
+    store: MemStore,
+    calls: Arc<Calls>,
+    /// Replicas on each broker that are counted before the claim, and are gone after it.
+    deleted_before_claim: u64,
+    counts_after_claim: AtomicUsize,
+}
 
 #[async_trait]
-impl AssignedReplicas for ReplicasOnceClaimed {
+impl AssignedReplicas for ReplicaCounter {
     async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
+        let is_claimed = self.calls.count("claimed") > 0;
+        self.counts_after_claim.fetch_add(usize::from(is_claimed), Ordering::SeqCst);
+        let deleted = if is_claimed { 0 } else { self.deleted_before_claim };
         let mut counts = BTreeMap::new();
-        if self.1.count("claimed") > 0 {
-            for broker in self.0.image().topics().all_partitions().flat_map(|(_, partition)| partition.replicas.clone())
-            {
-                *counts.entry(broker).or_default() += 1;
-            }
+        for broker in list_replicas(&self.store) {
+            *counts.entry(broker).or_insert(deleted) += 1;
         }
         Ok(counts)
+    }
+}
+
+fn list_replicas(store: &MemStore) -> Vec<NodeId> {
+    store.image().topics().all_partitions().flat_map(|(_, partition)| partition.replicas.clone()).collect()
+}
+
+/// A cluster whose store is checked as ZooKeeper is, and whose brokers all run.
+fn counted_cluster(deleted_before_claim: u64) -> (Cluster, Arc<ReplicaCounter>) {
+    let mut cluster = Cluster::new();
+    cluster.store = cluster.store.declaring(StoreCapability::new("memory").with_checked_loads(true));
+    let counter = Arc::new(ReplicaCounter {
+        store: cluster.store.clone(),
+        calls: Arc::clone(&cluster.calls),
+        deleted_before_claim,
+        counts_after_claim: AtomicUsize::new(0),
+    });
+    cluster.assigned_replicas = Arc::<ReplicaCounter>::clone(&counter);
+    let brokers = list_replicas(&cluster.store).into_iter().map(|id| (id, BrokerPresence::in_zookeeper(1)));
+    cluster.watch_reports(Ok(brokers.collect()));
+    (cluster, counter)
+}
+
+#[tokio::test(start_paused = true)]
+async fn brokers_without_a_controller_wait_for_a_count_only_if_replicas_seem_to_be_missing() {
+    for (deleted_before_claim, counts_after_claim) in [(0, 0), (1, 1)] {
+        let (cluster, counter) = counted_cluster(deleted_before_claim);
+        let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
+        cluster.log.elect(CONTROLLER);
+        cluster.in_step(&handle).await;
+        assert_eq!(counter.counts_after_claim.load(Ordering::SeqCst), counts_after_claim);
+        end(handle, task).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn zookeeper_is_not_read_twice_and_still_loses_no_partition() {
     for (short_loads, is_copied) in [(2, true), (usize::MAX, false)] {
-        let mut cluster = Cluster::new();
-        cluster.store = cluster.store.declaring(StoreCapability::new("memory").with_checked_loads(true));
-        cluster.assigned_replicas = Arc::new(ReplicasOnceClaimed(cluster.store.clone(), Arc::clone(&cluster.calls)));
+        let (cluster, _) = counted_cluster(0);
         let before = load_metadata(&cluster.store).await;
         let missed = before.iter().rposition(|versioned| matches!(versioned.record, MetadataRecord::Partition(_)));
         cluster.calls.missed_record.store(missed.expect("there are partitions"), Ordering::SeqCst);
         cluster.calls.loads_short.store(short_loads, Ordering::SeqCst);
 
-        let (handle, task) = cluster.start(BrokerServiceKind::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
         cluster.log.elect(CONTROLLER);
         if is_copied {
             cluster.in_step(&handle).await;
