@@ -25,7 +25,7 @@ const DOCUMENTS_FOLDER: &str = "usr/share/doc/zk2kraft";
 
 /// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
 /// docs/guides/kerberos.md".
-const DOCUMENTS: [&str; 9] = [
+const DOCUMENTS: [&str; 10] = [
     "README.md",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
@@ -34,6 +34,7 @@ const DOCUMENTS: [&str; 9] = [
     "SECURITY.md",
     "docs",
     "libs/operator/deployment/agent",
+    "libs/operator/deployment/build-jar.sh",
     "zk2kraft/package",
 ];
 

@@ -1,6 +1,6 @@
 //! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/guides/old-releases.md`).
 //!
-//! This program embeds the jar, because most images of Kafka have no compiler. `agent/build.sh` rebuilds it.
+//! This program embeds the jar, because most images of Kafka have no compiler. `build-jar.sh` rebuilds it.
 
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
@@ -27,18 +27,4 @@ pub(crate) fn find_refusal(output: &ScriptOutput) -> Option<String> {
     let refusal = output.text("agent-refused");
     let line = refusal.lines().find(|line| line.contains("agent stops")).or(refusal.lines().last());
     Some(line.unwrap_or("it printed nothing").trim().to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_jar_was_built_from_the_present_source() {
-        let source = include_bytes!("../agent/Agent.java");
-        assert!(
-            AGENT_JAR.windows(source.len()).any(|part| part == source),
-            "run: libs/operator/deployment/agent/build.sh target/kafka-4.4.0/lib"
-        );
-    }
 }

@@ -23,6 +23,8 @@ mod file_names;
 pub mod forwarding;
 pub mod hosts;
 pub mod installation;
+#[cfg(test)]
+mod jar_sources;
 pub mod kubernetes;
 pub mod machine;
 mod meta_properties;

@@ -2,7 +2,7 @@
 //! controllers may be well served while the only member that this broker knows is down, or outside its quorum.
 //!
 //! A small Java program asks for a session, because four-letter words may be disabled, and only Java can read the
-//! broker's keystores. It does not log in with SASL. `probe/build.sh` rebuilds its jar.
+//! broker's keystores. It does not log in with SASL. `build-jar.sh` rebuilds its jar.
 
 use std::time::Duration;
 
@@ -215,12 +215,6 @@ mod tests {
 
     use super::ProbeFault::{NotServed, NotTried};
     use super::*;
-
-    #[test]
-    fn the_jar_was_built_from_the_present_source() {
-        let source = include_bytes!("../probe/ZooKeeperProbe.java");
-        assert!(JAR.windows(source.len()).any(|part| part == source), "run: libs/operator/deployment/probe/build.sh");
-    }
 
     #[test]
     fn tls_is_tried_exactly_if_the_broker_would_use_it_and_with_its_stores() {

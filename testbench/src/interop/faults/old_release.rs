@@ -45,10 +45,15 @@ pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     let libs = cluster.brokers[0].kraft_mode_release.folder().join("lib");
     cluster.brokers[0].install_agent()?;
     let agent = cluster.brokers[0].agent_folder();
-    run.run_shell(
-        &shell_command!("cd {} && cp {}/libs/operator/deployment/agent/* . && sed -i '/agent.writeOlderOffsets/d' Agent.java && sh build.sh {}", agent, testbed::repository_root(), libs)
-            .to_string(),
-    )?;
+    let sources = testbed::repository_root().join("libs/operator/deployment");
+    let build = shell_command!(
+        "cd {0} && cp -r {1}/agent {1}/build-jar.sh . && sed -i '/agent.writeOlderOffsets/d' agent/Agent.java && \
+         sh build-jar.sh agent {2} && mv agent/agent.jar .",
+        agent,
+        sources,
+        libs
+    );
+    run.run_shell(&build.to_string())?;
     cluster.brokers[0].start_in_kraft_mode().await?;
     let lost = commit_and_hand_back(&cluster, &mut ledger).await?;
     run.check(

@@ -1,7 +1,7 @@
 //! The agent that is attached to running brokers in ZooKeeper mode (`docs/guides/forwarding-agent.md`). With it they
 //! forward their clients' changes to the controllers, and hide the controllers from clients.
 //!
-//! This program embeds the jar, which `forwarding/build.sh` rebuilds. `attach.sh` gives it orders.
+//! This program embeds the jar, which `build-jar.sh` rebuilds. `attach.sh` gives it orders.
 
 mod answers;
 mod census;
@@ -142,21 +142,6 @@ impl AgentHost<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_jar_was_built_from_the_present_sources() {
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("forwarding");
-        let mut paths = Vec::from_iter(std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()));
-        paths.retain(|path| path.extension().is_some_and(|ending| ending == "java"));
-        assert!(!paths.is_empty());
-        for path in paths {
-            let source = std::fs::read(&path).unwrap();
-            assert!(
-                FORWARDING_JAR.windows(source.len()).any(|part| part == source),
-                "{path:?} has changed: run libs/operator/deployment/forwarding/build.sh target/kafka-3.9.2/lib"
-            );
-        }
-    }
 
     #[test]
     fn only_an_answer_that_begins_with_ok_is_obedience() {

@@ -2,7 +2,7 @@
 //!
 //! It has one class, which hides Kafka's of the same name if the jar is first on the class path. `kafka-run-class.sh`
 //! puts the variable `CLASSPATH` there. Java ignores an entry that is missing, so the jar can be deleted at any time.
-//! `retry/build.sh` rebuilds it.
+//! `build-jar.sh` rebuilds it.
 
 use diagnostics::Failure;
 use kafka_wire::client::keys::AUTHORIZER;
@@ -91,15 +91,6 @@ mod tests {
 
     use super::*;
     use crate::hosts::controller::on_files::plant;
-
-    #[test]
-    fn the_jar_was_built_from_the_present_source() {
-        let source = include_bytes!("../../retry/AuthorizerNotReadyException.java");
-        assert!(
-            JAR.windows(source.len()).any(|part| part == source),
-            "run: libs/operator/deployment/retry/build.sh target/kafka-3.9.2/lib"
-        );
-    }
 
     #[test]
     fn the_operators_command_gets_an_installed_jar_ahead_of_its_own_class_path() {
