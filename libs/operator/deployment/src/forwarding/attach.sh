@@ -4,7 +4,7 @@
 # Gives orders to the forwarding agent in the running broker $pid, always as that broker's user. It follows process.sh. $java_home is a
 # Java 16 or later, or empty. HotSpot opens a socket for that when it finds a file of its user and gets SIGQUIT, which needs no JDK.
 
-# A container's scripts may run as root although its broker does not.
+# Comes before each call for a known process. A container's scripts may run as root although its broker does not.
 become_owner() {
     require_process
     [ "${has_one_tenant:-false}" = false ] || set_user "$(read_owner "$pid")"
@@ -60,14 +60,12 @@ run_small_java() {
 
 # Prints `ok` if the agent in the encoded jar $1 would work, or else the reason. The broker's process is only read.
 try_forwarding() (
-    become_owner
     obstacle=$(find_attach_obstacle)
     [ -z "$obstacle" ] || { echo "$obstacle" && exit; }
     java=$(find_brokers_java) || { echo "its Java is gone, or another user can change it" && exit; }
     begin_scratch
     decode "$1" | write_scratch forwarding.jar
-    jars=$(list_words | sed -n '/^-cp$\|^-classpath$\|^--class-path$/{n;p;}' | tail -n 1)
-    CLASSPATH=${jars:-$(read_variable CLASSPATH)}:$scratch/forwarding.jar run_small_java "$java" zk2kraft.ForwardingAgent 2>&1 | tail -n 1
+    CLASSPATH=$(read_class_path):$scratch/forwarding.jar run_small_java "$java" zk2kraft.ForwardingAgent 2>&1 | tail -n 1
 )
 
 open_socket() {
@@ -100,7 +98,6 @@ exchange() (
 
 # Prints the answer of the agent in the encoded jar $1 to the encoded order $2, or else why there is none.
 order_agent() (
-    become_owner
     obstacle=$(find_attach_obstacle)
     [ -z "$obstacle" ] || { echo "$obstacle" && exit; }
     open_socket || { echo "its Java has not opened its socket in /tmp" && exit; }
@@ -115,7 +112,6 @@ order_agent() (
 
 # Whether the process may have the agent. Java keeps its jar open. If it has not, there is nothing to switch off.
 may_have_agent() (
-    become_owner
     # Root in a container may lack the right to follow these links.
     files=$({ ls -l "/proc/$pid/fd" || as_user ls -l "/proc/$pid/fd"; } 2>/dev/null) || true
     case $files in */zk2kraft.*/forwarding.jar*) ;; *' -> '*) exit 1 ;; esac

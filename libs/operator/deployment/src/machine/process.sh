@@ -109,10 +109,14 @@ name_java_home() {
     echo "${java%/bin/java}"
 }
 
+read_class_path() {
+    entries=$(list_words | sed -n '/^-cp$\|^-classpath$\|^--class-path$/{n;p;}' | tail -n 1)
+    echo "${entries:-$(read_variable CLASSPATH)}"
+}
+
 # Prints each entry of its class path, a tab, and the absolute path of what that stands for.
 list_class_path() {
-    entries=$(list_words | sed -n '/^-cp$\|^-classpath$\|^--class-path$/{n;p;}' | tail -n 1)
-    echo "${entries:-$(read_variable CLASSPATH)}" | tr : '\n' | as_user sh -c '
+    read_class_path | tr : '\n' | as_user sh -c '
         cd "$1" 2>/dev/null
         while read -r entry; do
             case $entry in */*) named=${entry%/*} ;; "") continue ;; *) named=. ;; esac
