@@ -9,7 +9,7 @@ use rollout::{MigrationRoute, RollbackCompletion, Rollout, RolloutOptions, Rollo
 
 use crate::history::run_in_world;
 use crate::ports::SimPorts;
-use crate::world::{BROKER_IDS, LogPhase, SimBroker, SimWorld};
+use crate::world::{BROKER_IDS, LogPhase, SESSION, SimBroker, SimWorld};
 
 const RELAYED: &str = "CLIENTS_RELAYED:2";
 
@@ -145,5 +145,30 @@ fn the_finalization_removes_the_watchers() {
     play(async |world| {
         migrate(world, accept(""), StageName::Finalize).await.unwrap();
         assert!(has_no_agent(world));
+    });
+}
+
+/// Each check starts a Java beside every broker, to try the agent.
+#[test]
+fn a_run_checks_the_cluster_only_once_up_to_the_takeover() {
+    play(async |world| {
+        migrate(world, accept(""), StageName::Takeover).await.unwrap();
+        assert_eq!(world.borrow().checks, 1);
+    });
+}
+
+#[test]
+fn a_retired_broker_loses_its_watcher_and_the_others_keep_theirs() {
+    play(async |world| {
+        migrate(world, accept(""), StageName::Takeover).await.unwrap();
+        change_broker_2(world, |broker| {
+            broker.is_dead = true;
+            broker.process = None;
+            broker.has_replicas = false;
+        });
+        tokio::time::sleep(2 * SESSION).await;
+
+        begin(&connect(world), accept("")).retire_broker(NodeId(2)).await.unwrap();
+        assert_eq!(list_agents(world), [[1, 3, 4]; 2]);
     });
 }

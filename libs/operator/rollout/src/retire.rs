@@ -49,6 +49,15 @@ impl Rollout<'_> {
                 .await?;
         }
 
+        // Once the broker is off the list, no later step reaches its machine.
+        if state.as_ref().is_ok_and(|state| state.has_watcher)
+            && let Err(failure) = self.remove_watchers([id]).await
+        {
+            self.console.print_event(&format!(
+                "WARNING: the forwarding agent's service was not removed ({failure}), so remove it as in docs/reference/cli/retire.md"
+            ));
+        }
+
         self.brokers.call_locally(|port| port.unlist_broker(id))?;
         // Updates the copies of the operator's setup on the controllers' machines. If this fails, the next `migrate`
         // does it.

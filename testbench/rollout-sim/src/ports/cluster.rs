@@ -69,6 +69,7 @@ impl ClusterInspector for SimPorts<'_> {
 
     async fn check(&self) -> Result<CheckOutcome, Failure> {
         self.call("check", |world| {
+            world.checks += 1;
             Ok(CheckOutcome {
                 lines: Vec::new(),
                 summary: require_all_brokers(world).map(|()| "0 blockers".to_owned()),

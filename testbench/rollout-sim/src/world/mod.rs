@@ -71,6 +71,8 @@ pub(crate) struct SimWorld {
     pub(crate) events: Vec<String>,
     pub(crate) coverage: BTreeMap<String, u64>,
     pub(crate) trials: u64,
+    /// How often the whole cluster was checked.
+    pub(crate) checks: u64,
     pub(crate) failures: Vec<ExitStatus>,
     pub(crate) violation: Option<RuleViolation>,
     began: Instant,
@@ -97,6 +99,7 @@ impl SimWorld {
             events: Vec::new(),
             coverage: BTreeMap::new(),
             trials: 0,
+            checks: 0,
             failures: Vec::new(),
             violation: None,
             began: Instant::now(),
