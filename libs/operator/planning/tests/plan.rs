@@ -59,6 +59,20 @@ fn the_plan_names_the_agent_and_what_clients_pay_without_it() {
 }
 
 #[test]
+fn with_an_authorizer_the_plan_names_the_retry_jar_or_what_clients_pay_without_it() {
+    for (has_authorizer, is_forbidden, expected) in
+        [(true, false, [true, false]), (true, true, [false, true]), (false, false, [false, false])]
+    {
+        let mut file = deployment::setup::example_file();
+        file.brokers.forbid_agent = is_forbidden;
+        let choices = OperatorChoices { file: Some(file), ..known().choices };
+        let last = Runbook::of(&RunbookFacts { choices, has_authorizer, ..known() }).steps.pop().unwrap();
+        let named = [last.what.contains("retry jar"), last.clients.contains("UNKNOWN_SERVER_ERROR")];
+        assert_eq!(named, expected, "{last:#?}");
+    }
+}
+
+#[test]
 fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
     use kafka_config::BrokerRelease::{Before2_1, V2_1, V2_8};
     for (old_release, protocol, restarts) in [

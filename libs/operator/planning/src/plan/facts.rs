@@ -37,6 +37,8 @@ pub struct RunbookFacts {
     pub control_plane_listener: Option<String>,
     /// The inter-broker listener; `None` if the brokers have several listeners, and did not say which one it is.
     pub inter_broker_listener: Option<String>,
+    /// Whether the brokers have an authorizer.
+    pub has_authorizer: bool,
     /// Each running broker's address at the inter-broker listener, or else at its first listener.
     pub addresses: BTreeMap<i32, String>,
     /// Each running broker's rack.
@@ -63,6 +65,7 @@ impl RunbookFacts {
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
         result.old_release = facts.brokers.old_release();
         result.protocol = facts.brokers.protocols.values().min().copied();
+        result.has_authorizer = settings().any(|broker| broker.get("authorizer.class.name").is_some());
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         result.mtls_listeners = result.listeners.keys().filter(has_mtls).cloned().collect();
         // `listeners_for_controller` yields the inter-broker listener, and then the control plane listener, if any.

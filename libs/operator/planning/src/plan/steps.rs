@@ -39,7 +39,7 @@ impl Runbook {
             StageName::Takeover => vec![facts.plan_takeover()],
             StageName::Brokers => vec![facts.plan_rolling_restart(&restarts)],
             // The last three stages take one command, and no maintenance window.
-            StageName::Finalize => vec![RunbookStep::last_stages()],
+            StageName::Finalize => vec![facts.plan_last_stages()],
             StageName::HandOver | StageName::Finish => Vec::new(),
         });
 
@@ -60,20 +60,15 @@ impl RunbookStep {
             minutes: 0,
         }
     }
-
-    /// The step that runs the stages `finalize`, `hand-over` and `finish`.
-    fn last_stages() -> Self {
-        let what = "When you are sure: compare every znode with the log, leave ZooKeeper, start Kafka's own controllers, raise `metadata.version`, \
-                    and remove zk2kraft";
-        let clients = "new topics and leader elections wait until Kafka's controllers run".to_owned();
-        Self { clients, back: "there is none".to_owned(), ..Self::new(what, shell_command!("zk2kraft migrate")) }
-    }
 }
 
 impl RunbookFacts {
+    fn forbids_agent(&self) -> bool {
+        self.choices.file.as_ref().is_some_and(|file| file.brokers.forbid_agent)
+    }
+
     fn uses_forwarding_agent(&self) -> bool {
-        let is_forbidden = self.choices.file.as_ref().is_some_and(|file| file.brokers.forbid_agent);
-        !self.choices.migration_mode && !is_forbidden
+        !self.choices.migration_mode && !self.forbids_agent()
     }
 
     /// Whether some brokers will send their clients to the controllers.
@@ -284,5 +279,21 @@ impl RunbookFacts {
                 command,
             )
         }
+    }
+
+    /// The step that runs the stages `finalize`, `hand-over` and `finish`.
+    fn plan_last_stages(&self) -> RunbookStep {
+        let mut what = "When you are sure: compare every znode with the log, leave ZooKeeper, start Kafka's own controllers, raise \
+                        `metadata.version`, and remove zk2kraft"
+            .to_owned();
+        let mut clients = "new topics and leader elections wait until Kafka's controllers run".to_owned();
+        if self.has_authorizer && self.forbids_agent() {
+            clients += ". Admin requests may fail with `UNKNOWN_SERVER_ERROR` while those load their ACLs, because \
+                        `forbid_agent` forbids the retry jar too";
+        } else if self.has_authorizer {
+            what += ". Kafka's controllers start with the retry jar of docs/guides/security.md";
+        }
+        let back = "there is none".to_owned();
+        RunbookStep { clients, back, ..RunbookStep::new(&what, shell_command!("zk2kraft migrate")) }
     }
 }
