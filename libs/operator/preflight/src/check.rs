@@ -143,9 +143,10 @@ async fn add_machines(
     }
     facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
     facts.machines = machines;
+    let is_forbidden = setup.file.brokers.forbid_agent;
+    facts.brokers.census.is_forbidden = is_forbidden;
     if !setup.file.brokers.migration_mode {
         let relays = setup.file.relays().map(|(name, _)| (name.clone(), setup.file.advertised_addresses(name)));
-        let is_forbidden = setup.file.brokers.forbid_agent;
         facts.forwarding = Some(ForwardingFacts { is_forbidden, relay_addresses: relays.collect() });
     }
     Ok(())

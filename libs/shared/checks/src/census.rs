@@ -5,15 +5,22 @@ use std::net::IpAddr;
 
 use diagnostics::{MissingFact, counted};
 use kafka_config::kraft_mode::TargetRelease;
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 
 use crate::inventory::{describe_outlook, find_refusal, predict_logins};
-use crate::{ClientSoftware, ClusterFacts};
+use crate::{ClientSoftware, ClusterFacts, Kafka4Support};
 
-/// What the brokers' agents have reported about clients. It is empty unless the operator has asked for it.
+/// How many users and addresses a finding names.
+pub(crate) const OWNERS_NAMED_MAX: usize = 5;
+
+/// What the brokers' agents have reported about clients. It is empty unless the operator has asked for it, or a
+/// broker without JMX is about to be restarted.
 #[derive(Debug, Clone, Default)]
 pub struct ClientCensus {
+    /// Whether the operator forbids the agent, so that there can't be a list.
+    pub is_forbidden: bool,
     /// The answer of each broker, or why there is none.
     pub answers: BTreeMap<NodeId, Result<BrokerCensus, MissingFact>>,
     /// The addresses of the brokers' machines or pods, as far as they are known.
@@ -144,6 +151,40 @@ impl ClientList {
         }
         list
     }
+}
+
+/// What a broker's list shows about Kafka 4, and what it leaves open. `None` if the broker was not asked.
+pub(crate) fn describe_evidence(id: NodeId, facts: &ClusterFacts) -> Option<String> {
+    let census = match facts.brokers.census.answers.get(&id)? {
+        Ok(census) => census,
+        Err(why) => return Some(format!("Its agent has not listed them either, because {why}")),
+    };
+
+    let mut served = BTreeSet::new();
+    let mut doubtful = BTreeSet::new();
+    let mut is_served = BTreeMap::new();
+    for client in census.clients.iter().filter(|client| guess_origin(client, facts) == ConnectionOrigin::Client) {
+        let software = &client.software;
+        let judge = || predict_logins(software, facts).iter().all(|(_, support)| *support == Kafka4Support::Served);
+        if software.is_named() && *is_served.entry(software).or_insert_with(judge) {
+            served.insert(software.describe());
+        } else {
+            doubtful.insert(format!("{} of {} at {}", software.describe(), client.user, client.address));
+        }
+    }
+
+    let mut sentences =
+        vec!["Its agent lists the clients' software, but not the versions of their requests".to_owned()];
+    if !served.is_empty() {
+        let names = abbreviate_list(&served, OWNERS_NAMED_MAX, served.len());
+        sentences.push(format!("Unless they are set to an old version, Kafka 4 serves {names}"));
+    }
+    if !doubtful.is_empty() {
+        let names = abbreviate_list(&doubtful, OWNERS_NAMED_MAX, doubtful.len());
+        sentences.push(format!("It is not known to serve {names}"));
+    }
+    sentences.extend(census.list_gaps().iter().map(|gap| format!("The list lacks {gap}")));
+    Some(sentences.join(". "))
 }
 
 fn merge_clients(facts: &ClusterFacts) -> Vec<ListedClient> {
@@ -340,6 +381,33 @@ mod tests {
         for code in [Code::OldClients, Code::ClientUnsupported] {
             let cause = &found.iter().find(|finding| finding.code == code).unwrap().cause;
             assert!(cause.contains("User:alice") && cause.contains("10.0.0.7") && !cause.contains("bob"), "{cause}");
+        }
+    }
+
+    #[test]
+    fn without_jmx_the_finding_names_who_runs_the_software_that_is_not_known_to_be_served() {
+        let mut facts = facts_with(&[&[
+            "A 10.0.0.7 User:alice librdkafka 2.6.1 1",
+            "A 10.0.0.8 User:bob unknown unknown 1",
+            "A 10.0.0.9 User:ours unknown unknown 1 -1",
+        ]]);
+        let settings = kafka_wire::client::BrokerSettings::of([("listener.security.protocol.map", "A:PLAINTEXT")]);
+        facts.brokers.settings.insert(NodeId(1), settings);
+        let found = check_part(CheckOccasion::Restart, &[FactSource::Requests], &facts);
+        let cause = &found.iter().find(|finding| finding.code == Code::ClientsUnknown).unwrap().cause;
+        let named =
+            ["librdkafka 2.6.1", "User:alice", "User:bob at 10.0.0.8", "User:ours"].map(|name| cause.contains(name));
+        assert_eq!(named, [true, false, true, false], "{cause}");
+    }
+
+    #[test]
+    fn a_list_is_advised_only_if_there_is_none_and_the_agent_is_allowed() {
+        for (has_list, is_forbidden, expected) in [(false, false, true), (true, false, false), (false, true, false)] {
+            let mut facts = facts_with(&[&[]]);
+            facts.brokers.census.answers.retain(|_, _| has_list);
+            facts.brokers.census.is_forbidden = is_forbidden;
+            let found = check_part(CheckOccasion::Restart, &[FactSource::Requests], &facts);
+            assert_eq!(found[0].remedy.contains("--list-clients"), expected, "{has_list}, {is_forbidden}");
         }
     }
 }

@@ -110,7 +110,7 @@ impl TestCluster<'_> {
         }
         // Only scenarios with JMX are about the clients. Many others have requests refused on purpose.
         if !self.setup.has_jmx {
-            for finding in ["CLIENTS_UNKNOWN:*", "CLIENTS_REFUSED:*", "KAFKA_WILL_REFUSE:*"] {
+            for finding in ["CLIENTS_UNKNOWN:*", "CLIENT_UNSUPPORTED:*", "CLIENTS_REFUSED:*", "KAFKA_WILL_REFUSE:*"] {
                 self.accept(finding)?;
             }
         }

@@ -9,12 +9,13 @@ use diagnostics::MissingFact;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use metadata_core::id::NodeId;
+use metadata_core::shell_command;
 use rollout::PARALLEL_MACHINES_MAX;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use super::census_answer::parse_census;
-use super::{AgentHost, AgentOrder};
+use super::{AgentAnswer, AgentHost, AgentOrder};
 use crate::hosts::BrokerHost;
 use crate::kubernetes::BrokerPods;
 use crate::setup::{MigrationFile, MigrationSetup};
@@ -80,8 +81,26 @@ async fn ask_in_pod(pods: &BrokerPods<'_>, id: NodeId) -> BrokerReply {
 }
 
 async fn ask_agent(host: &AgentHost<'_>) -> Result<BrokerCensus, MissingFact> {
-    let answer = host.order(&AgentOrder::ListClients).await.map_err(MissingFact::new)?;
-    parse_census(&answer.map_err(|refusal| MissingFact::new(format!("it can't have the agent: {refusal}")))?)
+    read_answer(host.order(&AgentOrder::ListClients).await.map_err(MissingFact::new)?)
+}
+
+fn read_answer(answer: AgentAnswer) -> Result<BrokerCensus, MissingFact> {
+    parse_census(&answer.map_err(|refusal| MissingFact::new(format!("it lacks the agent: {refusal}")))?)
+}
+
+impl AgentHost<'_> {
+    /// Lists the clients of a broker that has the agent already. It attaches nothing, because a dry run calls it too.
+    pub(crate) async fn list_clients_if_attached(&self) -> Result<BrokerCensus, MissingFact> {
+        let [jar, text] = self.encode_arguments(&AgentOrder::ListClients);
+        let call = shell_command!(
+            "if may_have_agent; then order_agent {} {}; else echo none is attached; fi | emit agent-answer",
+            jar,
+            text
+        );
+        read_answer(
+            self.ask("ask the forwarding agent for the broker's clients", call).await.map_err(MissingFact::new)?,
+        )
+    }
 }
 
 /// The addresses of the hosts that a broker advertises. They only serve to mark its connections, so a name that can't

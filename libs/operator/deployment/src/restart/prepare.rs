@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checks::{CheckOccasion, ClusterFacts, FactSource, MachineFacts, check, refuse};
+use checks::{BrokerCensus, CheckOccasion, ClusterFacts, FactSource, MachineFacts, check, refuse};
 use control_protocol::roll::RestartBaseline;
 use diagnostics::{AcceptedFindings, Code, Failure, MissingFact, OperatorAction, Severity};
 use kafka_config::controller_config::keys;
@@ -46,6 +46,11 @@ pub trait BrokerInspector {
     /// Its log directories as they are now.
     async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure>;
 
+    /// The clients that its forwarding agent has seen; `None` if agents can't be reached where it runs.
+    async fn list_clients(&self) -> Option<Result<BrokerCensus, MissingFact>> {
+        None
+    }
+
     /// Whether the broker is running in ZooKeeper mode now.
     fn runs_on_zookeeper(&self) -> bool;
 
@@ -61,6 +66,10 @@ impl BrokerInspector for BrokerHost<'_> {
 
     async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure> {
         self.list_log_directories().await
+    }
+
+    async fn list_clients(&self) -> Option<Result<BrokerCensus, MissingFact>> {
+        Some(self.reach_agent().list_clients_if_attached().await)
     }
 
     fn runs_on_zookeeper(&self) -> bool {
@@ -89,6 +98,7 @@ pub struct RestartGate<'a> {
     id: NodeId,
     before: &'a RestartBaseline,
     accepted: &'a AcceptedFindings,
+    forbids_agent: bool,
     facts: ClusterFacts,
     remarks: Vec<String>,
 }
@@ -96,7 +106,14 @@ pub struct RestartGate<'a> {
 impl<'a> RestartGate<'a> {
     /// The gate for broker `id`. `before` is what the controllers know of it.
     pub fn new(id: NodeId, before: &'a RestartBaseline, accepted: &'a AcceptedFindings) -> Self {
-        Self { id, before, accepted, facts: ClusterFacts::default(), remarks: before.silent.clone() }
+        Self {
+            id,
+            before,
+            accepted,
+            forbids_agent: false,
+            facts: ClusterFacts::default(),
+            remarks: before.silent.clone(),
+        }
     }
 
     /// [`prepare_on_machine`] for a broker on a machine or in a pod, whose configuration is `old`.
@@ -104,11 +121,12 @@ impl<'a> RestartGate<'a> {
     /// # Errors
     /// As [`prepare_on_machine`].
     pub async fn pass_on_machine(
-        self,
+        mut self,
         file: &MigrationFile,
         host: &dyn BrokerInspector,
         old: &BrokerConfig,
     ) -> Result<PreparedConfig, Failure> {
+        self.forbids_agent = file.brokers.forbid_agent;
         self.pass(host, old, &file.advertised_addresses(&file.controllers.listener), file.target_release()).await
     }
 
@@ -145,6 +163,7 @@ impl<'a> RestartGate<'a> {
         self.facts.machines.push(machine);
         self.facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
         self.facts.controllers.target = target;
+        self.add_client_list(host).await;
         self.apply_rules()?;
 
         // A topic that is being created or deleted lacks its id for a moment, so we look a second time.
@@ -154,6 +173,20 @@ impl<'a> RestartGate<'a> {
             check_topic_ids(self.id, &host.list_log_directories().await?, &without_id)?;
         }
         Ok(PreparedConfig { new, remarks: self.remarks })
+    }
+
+    /// Where the broker's counts can't be read, its agent's list is the only evidence of software that Kafka 4 refuses.
+    async fn add_client_list(&mut self, host: &dyn BrokerInspector) {
+        self.facts.brokers.census.is_forbidden = self.forbids_agent;
+        let lacks_counts = self.facts.machines.iter().any(|machine| matches!(machine.requests, Some(Err(_))));
+        let is_needed = lacks_counts && self.facts.controllers.target == TargetRelease::Kafka4;
+        if is_needed
+            && !self.forbids_agent
+            && host.runs_on_zookeeper()
+            && let Some(answer) = host.list_clients().await
+        {
+            self.facts.brokers.census.answers.insert(self.id, answer);
+        }
     }
 
     fn explain_failed_conversion(&self, why: impl ToString) -> Failure {
@@ -300,6 +333,59 @@ mod tests {
             let advises =
                 failure.map(|failure| failure.remedies().iter().any(|step| step.action.as_ref() == Some(&way_on)));
             assert_eq!(advises, is_refused.then_some(true), "{lines}, {accepted}");
+        }
+    }
+
+    /// A broker without JMX, whose agent has seen one client with this version of librdkafka.
+    struct ListingBroker(&'static str);
+
+    #[async_trait(?Send)]
+    impl BrokerInspector for ListingBroker {
+        async fn inspect(&self, _: Option<&Properties>, _: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
+            let requests = Some(Err(MissingFact::new("no JMX")));
+            (MachineFacts { requests, ..MachineFacts::new("b1", Some(NodeId(1))) }, Vec::new())
+        }
+
+        async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure> {
+            Ok(Vec::new())
+        }
+
+        async fn list_clients(&self) -> Option<Result<BrokerCensus, MissingFact>> {
+            let client = checks::SeenClient {
+                software: checks::ClientSoftware {
+                    listener: "PLAINTEXT".into(),
+                    name: "librdkafka".into(),
+                    version: self.0.into(),
+                },
+                user: "User:alice".into(),
+                address: [10, 0, 0, 7].into(),
+                client_id: String::new(),
+                last_seen_ms: 1,
+            };
+            Some(Ok(BrokerCensus { clients: vec![client], ..BrokerCensus::default() }))
+        }
+
+        fn runs_on_zookeeper(&self) -> bool {
+            true
+        }
+
+        fn config_location(&self) -> String {
+            "b1:/file".to_owned()
+        }
+    }
+
+    #[tokio::test]
+    async fn without_jmx_refused_software_on_the_agents_list_holds_back_the_restart() {
+        let baseline = make_baseline("");
+        let accepted: AcceptedFindings = "CLIENTS_UNKNOWN:1".parse().unwrap();
+        let old = BrokerConfig::parse("log.dirs=/a").unwrap();
+        for (version, forbids_agent, is_refused) in
+            [("1.6.1", false, true), ("2.6.1", false, false), ("1.6.1", true, false)]
+        {
+            let gate = RestartGate { forbids_agent, ..RestartGate::new(NodeId(1), &baseline, &accepted) };
+            let failure = gate.pass(&ListingBroker(version), &old, &[], TargetRelease::Kafka4).await.err();
+            let names_user = failure.map(|failure| format!("{failure:#}").contains("User:alice"));
+            assert_eq!(names_user, is_refused.then_some(true), "{version}, {forbids_agent}");
         }
     }
 }

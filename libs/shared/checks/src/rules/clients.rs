@@ -13,6 +13,7 @@ use kafka_wire::client::keys::AUTO_CREATE_TOPICS;
 use metadata_core::foreign_text::{PrintableText, abbreviate_list};
 use metadata_core::id::NodeId;
 
+use crate::census::{OWNERS_NAMED_MAX, describe_evidence};
 use crate::inventory::{find_refusal, predict_logins, sum_connections};
 use crate::{ClientSoftware, ClusterFacts, Finding, FindingSubject, Kafka4Support, RequestCount, RequestCounts};
 
@@ -47,15 +48,13 @@ const RATE_AFTER_A_DAY: f64 = 1e-45;
 
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
 
-/// How many users and addresses a finding names for one kind of software.
-const OWNERS_NAMED_MAX: usize = 5;
-
 /// The users and addresses of each kind of software.
 type SoftwareOwners<'a> = BTreeMap<&'a ClientSoftware, BTreeSet<String>>;
 
-/// A sentence for the beginning of a remedy, unless the clients were listed already.
+/// A sentence for the beginning of a remedy, unless the clients were listed already, or may not be.
 fn advise_listing(facts: &ClusterFacts) -> &'static str {
-    if facts.brokers.census.answers.is_empty() {
+    let census = &facts.brokers.census;
+    if census.answers.is_empty() && !census.is_forbidden {
         "`zk2kraft check --list-clients clients.csv` shows each client's software, user and address. Then "
     } else {
         ""
@@ -151,8 +150,8 @@ pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
     for (id, counts) in list_request_counts(facts) {
         if let Err(missing) = counts {
             let mut cause = format!("it is not known whether it has clients that Kafka 4 refuses: {missing}");
-            if facts.brokers.census.has_answer_of(id) {
-                cause += ". Its agent lists the clients' software, but not the versions of their requests, and any client can be set to an old one";
+            if let Some(evidence) = describe_evidence(id, facts) {
+                cause += &format!(". {evidence}");
             }
             found.push(Finding::new(Code::ClientsUnknown, id, cause, &remedy));
         }
