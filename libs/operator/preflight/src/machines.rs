@@ -114,6 +114,7 @@ impl BrokerInspection<'_> {
         let ((mut machine, mut dirs), agent_trial) =
             tokio::join!(host.inspect(kraft_settings, self.addresses), host.run_agent_trial());
         machine.agent_trial = agent_trial;
+        machine.agent_service = host.judge_watcher();
         if self.setup.file.brokers.migration_mode
             && let Some(kraft_settings) = kraft_settings
         {

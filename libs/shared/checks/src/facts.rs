@@ -482,6 +482,9 @@ pub struct MachineFacts {
     pub requests: Option<Result<RequestCounts, MissingFact>>,
     /// Whether the forwarding agent would work in the broker, or why not; `None` if that was not tried.
     pub agent_trial: Option<Result<(), MissingFact>>,
+    /// Whether a service would attach that agent again after the broker's restart, or what in the broker's unit prevents
+    /// it; `None` where no such service is installed, as in a pod.
+    pub agent_service: Option<Result<(), MissingFact>>,
     /// The memory that is available there.
     pub available_mib: Option<u64>,
     /// The Log4j 1 configuration file that the broker will keep using with the new release.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use diagnostics::{Failure, MissingFact};
+use launch::ServiceUnit;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
@@ -63,6 +64,30 @@ impl WatcherFiles {
     }
 }
 
+/// Refuses a watcher beside a broker with this unit if it could not attach the agent. The watcher reaches the broker's
+/// `/tmp`, private or not, through `/proc`. By ptrace(2) that takes the same ids, the same user namespace and all of the
+/// broker's capabilities, which the watcher does not get because it runs outside the broker's sandbox.
+fn check_unit(unit: &ServiceUnit) -> Result<(), MissingFact> {
+    let text = unit.render_settings();
+    let read = |key: &str| text.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    let is_on = |key: &str| {
+        read(key).is_some_and(|value| !["0", "no", "n", "false", "f", "off"].contains(&value.to_lowercase().as_str()))
+    };
+    let is_root = read("User").is_none_or(|user| user == "root" || user == "0");
+
+    // A dynamic id may belong to another service after the broker's next stop.
+    let obstacle = if is_on("DynamicUser") {
+        "DynamicUser"
+    } else if is_on("PrivateUsers") && !is_root {
+        "PrivateUsers"
+    } else if read("AmbientCapabilities").is_some() && !is_root {
+        "AmbientCapabilities"
+    } else {
+        return Ok(());
+    };
+    Err(MissingFact::new(format!("its service has {obstacle}")))
+}
+
 impl BrokerHost<'_> {
     pub(crate) fn reach_agent(&self) -> AgentHost<'_> {
         AgentHost { found: &self.found, id: self.id, is_in_container: false, java_home: self.release.java_home() }
@@ -77,11 +102,18 @@ impl BrokerHost<'_> {
         Some(self.reach_agent().run_trial().await)
     }
 
-    /// Installs and starts the watcher of a running broker. `None` if it has no service, or only the operator may change
-    /// its machine.
+    /// Whether the broker can have a watcher. `None` if it has no service, or only the operator may change its machine.
+    pub fn judge_watcher(&self) -> Option<Result<(), MissingFact>> {
+        if self.file.restarts_by_operator {
+            return None;
+        }
+        self.unit.as_ref().map(check_unit)
+    }
+
+    /// Installs and starts the watcher of a running broker. `None` if it can't have one.
     pub(crate) async fn plan_watcher(&self, controllers: &BTreeSet<NodeId>) -> Result<Option<MachineChange>, Failure> {
         let Self { file, id, .. } = *self;
-        if self.unit.is_none() || file.restarts_by_operator {
+        if !matches!(self.judge_watcher(), Some(Ok(()))) {
             return Ok(None);
         }
         let reading = shell_command!("require_process; echo \"$user_id,$user_groups\" | emit process-ids");
@@ -116,6 +148,27 @@ impl BrokerPlace<'_> {
             lock: None,
             checks: Vec::new(),
             steps: WatcherFiles::locate(self.file, self.id).plan_removal(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watcher_is_refused_only_where_it_could_not_reach_the_brokers_process() {
+        for (lines, is_possible) in [
+            ("User=kafka PrivateTmp=yes ProtectSystem=strict NoNewPrivileges=yes", true),
+            ("User=kafka AmbientCapabilities=CAP_NET_BIND_SERVICE", false),
+            ("User=kafka AmbientCapabilities=CAP_NET_BIND_SERVICE AmbientCapabilities=", true),
+            ("AmbientCapabilities=CAP_NET_BIND_SERVICE", true),
+            ("User=kafka PrivateUsers=true", false),
+            ("DynamicUser=yes", false),
+            ("DynamicUser=yes DynamicUser=No", true),
+        ] {
+            let unit = ServiceUnit::parse("kafka.service", &format!("[Service]\n{}", lines.replace(' ', "\n")));
+            assert_eq!(check_unit(&unit).is_ok(), is_possible, "{lines}");
         }
     }
 }

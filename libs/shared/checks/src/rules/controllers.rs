@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use diagnostics::Code;
+use diagnostics::{Code, Severity};
 use kafka_common::KafkaPrincipal;
 use kafka_config::SecurityProtocol;
 use kafka_config::controller_config::keys;
@@ -11,6 +11,7 @@ use kafka_wire::client::keys::{INTER_BROKER_MECHANISM, VERIFY_HOST};
 use kafka_wire::client::{BrokerSettings, OAUTHBEARER, is_loopback, key_at};
 use metadata_core::id::NodeId;
 
+use super::forwarding::do_all_keep_agent;
 use crate::{ClusterFacts, ControllerFacts, Finding, FindingSubject, MigrationProcedure};
 
 pub(super) fn taken_ids(facts: &ClusterFacts) -> Vec<Finding> {
@@ -203,17 +204,18 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
     relays_where(facts, is_joined).filter(|name| !controllers.firewalled.contains(*name)).map(finding).collect()
 }
 
-/// Finds relays that lack the address translation that the brokers have at that listener. Brokers direct their clients
-/// to the active controller's advertised address for changes of topics, and those clients may be unable to reach it.
+/// Finds relays that lack the address translation that the brokers have at that listener. A broker without the
+/// forwarding agent directs its clients to the active controller's advertised address, which they may be unable to reach.
 pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
+    let severity = if do_all_keep_agent(facts) { Severity::Note } else { Severity::Warning };
     let finding = |name: &String| {
         let cause = "brokers advertise other addresses there than they use among themselves, but the controllers would not. Clients that \
-                     can't reach them could not create or delete topics until the last broker is restarted";
+                     can't reach them could not create or delete topics while a broker in ZooKeeper mode lacks the forwarding agent";
         let remedy = format!(
             "unless they can, give the controllers such addresses too: {name} under [controllers.addresses] in zk2kraft.toml, as in \
              docs/reference/cli/init.md"
         );
-        Finding::new(Code::RelayUntranslated, listener_subject(name), cause, remedy)
+        Finding { severity, ..Finding::new(Code::RelayUntranslated, listener_subject(name), cause, remedy) }
     };
     let translated = relays_where(facts, |broker, name| broker.translated_address(name).is_some());
     translated.filter(|name| !facts.controllers.translated_relays.contains(*name)).map(finding).collect()

@@ -38,6 +38,25 @@ pub fn list_relayed_brokers(facts: &ClusterFacts) -> BTreeSet<NodeId> {
     relayed.filter_map(|machine| machine.broker).collect()
 }
 
+/// Whether every broker gets the agent, and gets it again after each restart.
+pub(super) fn do_all_keep_agent(facts: &ClusterFacts) -> bool {
+    let Some(forwarding) = &facts.forwarding else { return false };
+    let brokers = Vec::from_iter(facts.machines.iter().filter(|machine| machine.broker.is_some()));
+    let keeps_agent = |machine: &&MachineFacts| {
+        find_obstacle(machine, forwarding).is_none() && matches!(machine.agent_service, Some(Ok(())))
+    };
+    !brokers.is_empty() && brokers.iter().all(keeps_agent)
+}
+
+/// The warning for a broker that gets the agent, but whose unit rules out the service that attaches it again.
+fn warn_of_loss(machine: &MachineFacts) -> Option<Finding> {
+    let why = machine.agent_service.as_ref()?.as_ref().err()?;
+    let cause = format!("it would lose the forwarding agent if it restarts by itself, because {why}");
+    let remedy = "after such a restart run `zk2kraft migrate --until controllers`, which attaches the agent again";
+    let finding = Finding::new(Code::ClientsRelayed, machine_subject(machine), cause, remedy);
+    Some(Finding { severity: Severity::Warning, accept: Vec::new(), ..finding })
+}
+
 fn report(subject: FindingSubject, obstacle: &str, addresses: &str) -> Finding {
     let cause = format!("it can't have the forwarding agent: {obstacle}. {COST}");
     let remedy = format!(
@@ -55,7 +74,10 @@ pub(super) fn relayed_clients(facts: &ClusterFacts) -> Vec<Finding> {
 
     let mut found = Vec::new();
     for machine in facts.machines.iter().filter(|machine| machine.broker.is_some()) {
-        let Some(obstacle) = find_obstacle(machine, forwarding) else { continue };
+        let Some(obstacle) = find_obstacle(machine, forwarding) else {
+            found.extend(warn_of_loss(machine));
+            continue;
+        };
         let mut finding = report(machine_subject(machine), &obstacle, &addresses.join(", and "));
         // After the takeover the quickest way to end the harm is to go on.
         if has_taken_over {
@@ -127,6 +149,41 @@ mod tests {
             facts.accepted = accepted.parse().unwrap();
             let found = check_all(&facts).into_iter().find(|finding| finding.code == Code::ClientsRelayed);
             assert_eq!(found.map(|finding| finding.severity), expected, "{accepted}");
+        }
+    }
+
+    #[test]
+    fn a_broker_keeps_the_agent_only_with_its_service_and_a_unit_that_rules_that_out_is_a_warning() {
+        let fit = MachineFacts { agent_trial: Some(Ok(())), ..MachineFacts::new("b1", Some(NodeId(1))) };
+        for (agent_service, severity, keeps_agent) in [
+            (Some(Ok(())), None, true),
+            (Some(Err(MissingFact::new("DynamicUser"))), Some(Severity::Warning), false),
+            (None, None, false),
+        ] {
+            let facts = describe_cluster(MachineFacts { agent_service, ..fit.clone() }, Some(false));
+            let found = check_all(&facts).into_iter().find(|finding| finding.code == Code::ClientsRelayed);
+            assert_eq!((found.map(|finding| finding.severity), do_all_keep_agent(&facts)), (severity, keeps_agent));
+            assert!(list_relayed_brokers(&facts).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_relay_without_the_clients_address_is_only_a_note_if_every_broker_keeps_the_agent() {
+        let machine = MachineFacts {
+            agent_trial: Some(Ok(())),
+            agent_service: Some(Ok(())),
+            ..MachineFacts::new("b1", Some(NodeId(1)))
+        };
+        let settings = kafka_wire::client::BrokerSettings::of([
+            ("listeners", "PLAINTEXT://:9092,CLIENTS://:9094"),
+            ("advertised.listeners", "PLAINTEXT://b1:9092,CLIENTS://balancer:19001"),
+        ]);
+        for (is_forbidden, expected) in [(false, Severity::Note), (true, Severity::Warning)] {
+            let mut facts = describe_cluster(machine.clone(), Some(is_forbidden));
+            facts.brokers.settings.insert(NodeId(1), settings.clone());
+            facts.controllers.relays.insert("CLIENTS".to_owned(), kafka_config::SecurityProtocol::PLAINTEXT);
+            let found = check_all(&facts).into_iter().find(|finding| finding.code == Code::RelayUntranslated);
+            assert_eq!(found.map(|finding| finding.severity), Some(expected), "{is_forbidden}");
         }
     }
 }

@@ -350,8 +350,9 @@ fn connection_limit_too_low(broker: &BrokerSettings, controllers: &ControllerFac
 
     let lowest = hosts.values().min()?;
     let cause = format!(
-        "a controller's address is limited to {lowest} connections ({PER_IP}), but all clients of a controller count \
-         for its address, so that they could use up the connections that the controller needs itself"
+        "a controller's address is limited to {lowest} connections ({PER_IP}), but the clients that it relays count \
+         for its address, and could use up the connections that it needs itself. Even with the forwarding agent, a broker that \
+         has just restarted may send it clients"
     );
 
     // The command keeps this broker's other overrides. It is per broker, because brokers may have different overrides,
