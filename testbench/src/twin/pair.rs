@@ -514,6 +514,7 @@ impl<'a> ClusterPair<'a> {
 
     /// Asks both clusters everything, until they agree.
     async fn compare(&mut self) -> Result<(), StopCause> {
+        self.migrated.restore_agents().await?;
         let mut deadline = None;
         loop {
             [self.partitions, _] = self.settle().await?;

@@ -44,8 +44,8 @@ pub(super) struct TwinCluster<'a> {
     /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
     pub(super) has_lost_replicas: bool,
     pub(super) uses_migration_settings: bool,
-    /// The brokers that have lost the forwarding agent by a restart. No service attaches it again here.
-    pub(super) restarted_without_agent: BTreeSet<i32>,
+    /// The brokers that have lost the forwarding agent by a restart, or were away when the others got it.
+    pub(super) lacking_agent: BTreeSet<i32>,
 }
 
 impl<'a> TwinCluster<'a> {
@@ -94,7 +94,7 @@ impl<'a> TwinCluster<'a> {
             fault: None,
             has_lost_replicas: false,
             uses_migration_settings,
-            restarted_without_agent: BTreeSet::new(),
+            lacking_agent: BTreeSet::new(),
         })
     }
 
@@ -105,7 +105,7 @@ impl<'a> TwinCluster<'a> {
     /// Starts a broker in the mode that it has at this stage, without waiting for it.
     pub(super) fn launch_broker(&mut self, id: i32) -> Result<(), Failure> {
         if self.stage >= TwinStage::TAKEN_OVER && self.lives_by_zookeeper(id) {
-            self.restarted_without_agent.insert(id);
+            self.lacking_agent.insert(id);
         }
         if self.stage.runs_in_kraft_mode(id) {
             self.broker(id).launch_in_kraft_mode()
@@ -125,7 +125,7 @@ impl<'a> TwinCluster<'a> {
 
     /// Whether a broker may send its clients to our controller.
     pub(super) fn has_broker_without_agent(&self) -> bool {
-        self.restarted_without_agent.iter().any(|id| !self.stage.runs_in_kraft_mode(*id))
+        self.lacking_agent.iter().any(|id| !self.stage.runs_in_kraft_mode(*id))
     }
 
     /// Whether a controller takes this broker for dead when its session with ZooKeeper ends, and not when its

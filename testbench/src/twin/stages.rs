@@ -1,6 +1,6 @@
 //! The operator of the migrated cluster, who types `migrate` and `rollback`, and follows their advice.
 
-use cluster::ClusterFixture as _;
+use cluster::{ClusterFixture as _, FIRST_CONTROLLER, REACTION_MAX, holds_within};
 use diagnostics::Failure;
 
 use super::history::TwinStage;
@@ -27,7 +27,51 @@ impl TwinCluster<'_> {
         };
         self.insist_on(&format!("migrate --yes {goal}")).await?;
         self.stage = next;
+        if next == TwinStage::TAKEN_OVER
+            && let Some(fault) = &self.fault
+            && fault.hides(fault.broker)
+            && self.lives_by_zookeeper(fault.broker)
+        {
+            self.lacking_agent.insert(fault.broker);
+        }
         Ok(true)
+    }
+
+    /// Follows the advice of `status` for brokers without the forwarding agent, because no service attaches it again here.
+    /// From then on, nothing that clients see of our controller is excused.
+    pub(super) async fn restore_agents(&mut self) -> Result<(), Failure> {
+        if self.fault.is_some() || !self.has_broker_without_agent() {
+            return Ok(());
+        }
+        let mut outcome = Ok(());
+        // `migrate` attaches the agent only once the controller has noticed that it is missing.
+        let are_restored = holds_within(4 * REACTION_MAX, async || {
+            if self.is_controller_hidden().await {
+                return true;
+            }
+            outcome = self.insist_on("migrate --yes --until controllers").await;
+            false
+        })
+        .await;
+        if !are_restored {
+            outcome?;
+            return Err(Failure::failed(format!("the brokers {:?} have not got the agent again", self.lacking_agent)));
+        }
+        self.lacking_agent.clear();
+        Ok(())
+    }
+
+    /// Whether no broker lists our controller, and each that lacked the agent names itself in its place.
+    async fn is_controller_hidden(&self) -> bool {
+        for id in self.present_brokers() {
+            let Ok(seen) = self.cluster.client.read_metadata(id).await else { return false };
+            let must_name_itself = self.lacking_agent.contains(&id) && self.lives_by_zookeeper(id);
+            let lists_ours = seen.brokers.keys().any(|listed| *listed >= FIRST_CONTROLLER);
+            if lists_ours || (must_name_itself && seen.controller != Some(id)) {
+                return false;
+            }
+        }
+        true
     }
 
     async fn may_enter_during_fault(&self, stage: TwinStage) -> Result<bool, Failure> {
@@ -78,7 +122,7 @@ impl TwinCluster<'_> {
         }
         self.insist_on("rollback --yes").await?;
         self.stage = TwinStage::ZooKeeper;
-        self.restarted_without_agent.clear();
+        self.lacking_agent.clear();
         Ok(())
     }
 }
