@@ -378,7 +378,7 @@ mod tests {
     async fn without_jmx_refused_software_on_the_agents_list_holds_back_the_restart() {
         let baseline = make_baseline("");
         let accepted: AcceptedFindings = "CLIENTS_UNKNOWN:1".parse().unwrap();
-        let old = BrokerConfig::parse("log.dirs=/a").unwrap();
+        let old = BrokerConfig::parse("log.dirs=/a\nlisteners=PLAINTEXT://b1:9092").unwrap();
         for (version, forbids_agent, is_refused) in
             [("1.6.1", false, true), ("2.6.1", false, false), ("1.6.1", true, false)]
         {
