@@ -53,14 +53,6 @@ try_shared_files() {
     emit filled <"$scratch/filled"
 }
 
-# A second Java counts towards the container's limit, and the kernel would kill the larger one.
-has_spare_memory() {
-    limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null | head -n 1)
-    used=$(cat /sys/fs/cgroup/memory.stat /sys/fs/cgroup/memory/memory.stat 2>/dev/null | awk '$1 == "anon" || $1 == "total_rss" { print $2 }')
-    case $limit in '' | max) return ;; esac
-    [ $((limit - ${used:-0})) -gt 209715200 ]
-}
-
 # As in broker.sh, but with the broker's own Java and its jars, $class_path, because the new release is in another image.
 read_metrics() {
     has_spare_memory || { emit no-memory </dev/null && return; }

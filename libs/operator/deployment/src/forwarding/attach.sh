@@ -37,6 +37,9 @@ find_socket_java() {
 
 has_perl() { as_user perl -MSocket -e 1 2>/dev/null; }
 
+# BusyBox's `test -w` looks only at the mode, and so misses a file system that is read-only.
+can_write_tmp() { created=$(in_brokers_tmp mktemp /proc/self/fd/7/zk2kraft.XXXXXXXX 2>/dev/null) && in_brokers_tmp rm -f "$created"; }
+
 # Prints why no agent can be attached to the process, or nothing.
 find_attach_obstacle() {
     options=$({ list_words && tr '\0 ' '\n' <"/proc/$pid/environ"; } 2>/dev/null || true)
@@ -44,8 +47,10 @@ find_attach_obstacle() {
         echo "its Java forbids that with $option"
     elif grep -qs libj9vm "/proc/$pid/maps"; then
         echo "its Java is OpenJ9, and not HotSpot"
-    elif ! in_brokers_tmp test -w /proc/self/fd/7/; then
+    elif ! can_write_tmp; then
         echo "it can't write to /tmp"
+    elif [ "${has_one_tenant:-false}" = true ] && ! has_perl && ! has_spare_memory; then
+        echo "its container has no Perl, and less than 200 MiB to spare for a second Java"
     elif ! has_socket && ! catches_quit; then
         echo "its Java does not catch SIGQUIT, and has no socket in /tmp"
     elif ! has_perl && ! find_socket_java >/dev/null; then

@@ -6,6 +6,8 @@
 mod answers;
 mod census;
 mod census_answer;
+#[cfg(test)]
+mod container_tests;
 
 use std::collections::BTreeSet;
 
@@ -130,7 +132,10 @@ impl AgentHost<'_> {
         let mut script = ShellScript::new(FUNCTIONS).with("java_home", self.java_home);
         script = match &self.found.process {
             Some(process) if self.is_in_container => {
-                script.with("has_one_tenant", "true").with("pid", process.pid.to_string())
+                // A container that has restarted since it was read gives the same id to another process.
+                let confirmation =
+                    shell_command!("[ \"$(read_start_time \"$pid\")\" = {} ] || pid=", process.start_time.to_string());
+                script.with("has_one_tenant", "true").with("pid", process.pid.to_string()).then(confirmation)
             }
             _ => self.found.introduce_to(script),
         };

@@ -53,6 +53,14 @@ run_java() {
 # complaint. $2 is as for run_java.
 load_class() { if run_java "$2" --dry-run "$3" 2>&1; then echo loaded; fi | emit "$1"; }
 
+# A second Java counts towards a container's limit, and the kernel would kill the larger one.
+has_spare_memory() {
+    limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null | head -n 1)
+    used=$(cat /sys/fs/cgroup/memory.stat /sys/fs/cgroup/memory/memory.stat 2>/dev/null | awk '$1 == "anon" || $1 == "total_rss" { print $2 }')
+    case $limit in '' | max) return ;; esac
+    [ $((limit - ${used:-0})) -gt 209715200 ]
+}
+
 # Sets $scratch to a new folder of the server's user. Its files may have passwords, so it goes when the script ends.
 begin_scratch() {
     scratch=$(as_user mktemp -d)

@@ -60,7 +60,7 @@ pub(crate) struct RunningBroker {
     pub(crate) pid: u32,
     /// Its start time in clock ticks since the boot. Together with the id, which may be reused, it identifies the
     /// process.
-    start_time: u64,
+    pub(crate) start_time: u64,
     /// Its words, each followed by a zero byte. They may contain passwords.
     pub(crate) command_line: String,
     /// Whether it was started with the old file, although there is one for KRaft mode.
