@@ -102,6 +102,34 @@ fn the_advice_of_status_brings_a_lost_agent_back_without_a_restart() {
     });
 }
 
+async fn wait_for_broker(world: &RefCell<SimWorld>, is_met: impl Fn(&SimBroker) -> bool) {
+    while !world.borrow().brokers.values().any(&is_met) {
+        tokio::time::sleep(Duration::from_millis(40)).await;
+    }
+}
+
+#[test]
+fn an_agent_that_is_lost_during_a_turn_is_attached_again_by_the_same_run() {
+    play(async |world| {
+        migrate(world, accept(""), StageName::Takeover).await.unwrap();
+        let mut is_back = false;
+        let lose_agents = async {
+            wait_for_broker(world, |broker| broker.stops > 0).await;
+            for broker in world.borrow_mut().brokers.values_mut() {
+                broker.set_forwarding(false);
+            }
+            wait_for_broker(world, SimBroker::is_forwarding).await;
+            is_back = true;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            outcome = migrate(world, accept(""), StageName::Brokers) => assert!(outcome.is_ok(), "{outcome:?}"),
+            () = lose_agents => {}
+        }
+        assert!(is_back);
+    });
+}
+
 #[test]
 fn a_broker_without_a_watcher_forwards_again_before_the_role_goes_back() {
     play(async |world| {
