@@ -1,11 +1,12 @@
 # Three brokers of Kafka 2.8 with SASL, TLS and two log directories. An init container writes their file and their JAAS file, and copies their stores, as in
-# Bitnami's chart. Pods are only replaced by hand.
+# Bitnami's chart. Pods are only replaced by hand. An empty file hides Perl, which Apache's image lacks.
 {apiVersion: v1, kind: Service, metadata: {name: kafka}, spec: {clusterIP: None, publishNotReadyAddresses: true, selector: {app: kafka}}}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: kafka}
 data:
+  empty: ""
   prepare.sh: |
     cp /stores/* /made
     cat >/made/server.properties <<END
@@ -62,6 +63,10 @@ spec:
             - {name: KAFKA_HEAP_OPTS, value: -Xmx300m}
             - {name: JMX_PORT, value: "5555"}
             - {name: LOG_DIR, value: /made/logs}
-          volumeMounts: [{name: data, mountPath: /var/lib/kafka/data}, {name: made, mountPath: /made}]
-      volumes: [{name: made, emptyDir: {}}, {name: scripts, configMap: {name: kafka}}, {name: stores, secret: {secretName: stores}}]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kafka/data}
+            - {name: made, mountPath: /made}
+            - {name: tmp, mountPath: /tmp}
+            - {name: scripts, mountPath: /usr/bin/perl, subPath: empty}
+      volumes: [{name: made, emptyDir: {}}, {name: tmp, emptyDir: {}}, {name: scripts, configMap: {name: kafka}}, {name: stores, secret: {secretName: stores}}]
   volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Gi}}}}]

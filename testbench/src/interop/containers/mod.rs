@@ -1,5 +1,6 @@
 //! Brokers in real Docker and real Kubernetes, from `testbench/containers.sh`. The operator reaches them only with `docker` and `kubectl`.
 
+mod agent_in_pods;
 mod compose;
 mod month_after;
 mod stateful_set;
@@ -21,6 +22,7 @@ pub(super) const CONTAINERS: ScenarioCatalog = ScenarioCatalog {
         scenario!("compose-unmounted", compose::run, "unmounted", &["kafka1"]),
         scenario!("compose-named-file", compose::run_with_named_file),
         scenario!("own-image", compose::run_own_image),
+        scenario!("agent-in-pods", agent_in_pods::run),
         scenario!("helm-release", stateful_set::run, Variables),
         scenario!("secured-from-2.8", stateful_set::run, Secured),
         scenario!("month-after", month_after::run),

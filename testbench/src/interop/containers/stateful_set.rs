@@ -42,7 +42,7 @@ async fn check_images(lab: &ContainerLab<'_>, promise: &str, expected: [bool; 3]
     Ok(())
 }
 
-async fn delete_pod(site: &StatefulSetSite<'_>, pod: &str) -> Result<(), Failure> {
+pub(super) async fn delete_pod(site: &StatefulSetSite<'_>, pod: &str) -> Result<(), Failure> {
     site.lab.require(&format!("{KUBECTL} delete pod {pod}")).await?;
     site.lab.wait_for(&format!("{KUBECTL} wait --for condition=Ready pod/{pod}")).await?;
     site.wait_until_in_sync().await
@@ -126,6 +126,12 @@ pub(super) async fn count_messages(lab: &ContainerLab<'_>) -> Result<(), Failure
     Ok(())
 }
 
+/// Names the command that prints the operator's manifests.
+pub(super) async fn set_source(lab: &ContainerLab<'_>, command: &str) -> Result<(), Failure> {
+    let edit = format!("sed -i -e '/^source = /d' -e \"/^\\[statefulset]/a source = '{command}'\" zk2kraft.toml");
+    lab.require(&edit).await.map(drop)
+}
+
 /// Puts a new certificate into the Secret from which the init container takes the stores.
 async fn renew_certificate(lab: &ContainerLab<'_>) -> Result<(), Failure> {
     lab.run.step("the brokers' certificate is renewed in the team's own Secret");
@@ -186,12 +192,9 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
 
     site.check_refusal("migrate --yes", MessageCode::SourceUnknown).await?;
     let migrated = list_pods(lab).await?;
-    let set_source = |command: &str| {
-        format!("sed -i -e '/^source = /d' -e \"/^\\[statefulset]/a source = '{command}'\" zk2kraft.toml")
-    };
-    lab.require(&set_source(kind.render_command())).await?;
+    set_source(lab, kind.render_command()).await?;
     site.check_refusal("migrate --yes", MessageCode::SourceOutdated).await?;
-    lab.require(&set_source("cat manifests/brokers.yaml")).await?;
+    set_source(lab, "cat manifests/brokers.yaml").await?;
     site.migrate("").await?;
     let day_after = site.require("check").await?;
     let is_unused = day_after.object()["zookeeper"]["holds"].as_array().is_some_and(Vec::is_empty);
