@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
+use checks::{BrokerCensus, BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use control_protocol::roll::RestartBaseline;
 use diagnostics::{Code, Failure, MissingFact};
 use futures::stream::{self, StreamExt as _};
@@ -154,6 +154,10 @@ impl PodBroker<'_, '_> {
 
 #[async_trait(?Send)]
 impl BrokerInspector for PodBroker<'_, '_> {
+    async fn list_clients(&self) -> Option<Result<BrokerCensus, MissingFact>> {
+        Some(self.broker.reach_agent().list_clients_if_attached().await)
+    }
+
     async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let inspecting = self.broker.inspect(&self.definition, self.addresses.unwrap_or(addresses));
         let trying = async { Some(self.try_image(new?).await) };
