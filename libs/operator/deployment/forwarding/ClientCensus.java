@@ -5,6 +5,7 @@ import static zk2kraft.ControllerChannel.findField;
 import static zk2kraft.ControllerChannel.read;
 
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.net.InetAddress;
 import java.util.List;
 import java.util.Map;
@@ -33,6 +34,19 @@ public final class ClientCensus {
     /** 0 while it is off. */
     private static volatile long since;
     private static volatile boolean isFull;
+
+    private static Field processors;
+    private static Field listenerName;
+    private static Field selector;
+    private static Method defaultRegistry;
+
+    /** Looks up what is private, or has moved between releases. */
+    static void verify() throws ReflectiveOperationException {
+        processors = findField(RequestChannel.class, "processors");
+        listenerName = findField(Processor.class, "listenerName");
+        selector = findField(Processor.class, "selector");
+        defaultRegistry = findClass("org.apache.kafka.server.metrics.KafkaYammerMetrics", "kafka.metrics.KafkaYammerMetrics").getMethod("defaultRegistry");
+    }
 
     static boolean isOn() {
         return since != 0;
@@ -80,9 +94,9 @@ public final class ClientCensus {
     }
 
     private static void noteOpenConnections() throws ReflectiveOperationException {
-        for (Object processor : ((Map<?, ?>) read(findField(RequestChannel.class, "processors"), findRequestChannel())).values()) {
-            ListenerName listener = (ListenerName) read(findField(Processor.class, "listenerName"), processor);
-            for (KafkaChannel channel : ((Selector) read(findField(Processor.class, "selector"), processor)).channels()) {
+        for (Object processor : ((Map<?, ?>) read(processors, findRequestChannel())).values()) {
+            ListenerName listener = (ListenerName) read(listenerName, processor);
+            for (KafkaChannel channel : ((Selector) read(selector, processor)).channels()) {
                 if (channel.ready()) {
                     note(listener, channel.socketAddress(), channel.principal(), channel.channelMetadataRegistry().clientInformation(), null);
                 }
@@ -90,10 +104,9 @@ public final class ClientCensus {
         }
     }
 
-    /** No static field leads to the broker's objects, but one of its gauges does. */
+    /** No static field leads to the broker's objects, but one of its gauges does. That path exists only in a running broker, so it can't be verified. */
     private static Object findRequestChannel() throws ReflectiveOperationException {
-        Class<?> metrics = findClass("org.apache.kafka.server.metrics.KafkaYammerMetrics", "kafka.metrics.KafkaYammerMetrics");
-        MetricsRegistry registry = (MetricsRegistry) metrics.getMethod("defaultRegistry").invoke(null);
+        MetricsRegistry registry = (MetricsRegistry) defaultRegistry.invoke(null);
         for (Map.Entry<MetricName, Metric> gauge : registry.allMetrics().entrySet()) {
             if (gauge.getKey().getMBeanName().equals("kafka.network:type=RequestChannel,name=ResponseQueueSize")) {
                 Object holder = gauge.getValue();

@@ -40,6 +40,8 @@ final class ControllerChannel {
     /** Only the thread of `Forwarder` uses these. */
     private static BlockingSend connection;
     private static Node connectedTo;
+    /** Stands for the broker whose login the connection has, because Kafka's own tests run several in one process. */
+    private static Metrics connectedFrom;
 
     /** Looks up what is private, or has moved between releases. */
     static void verify() throws ReflectiveOperationException {
@@ -68,12 +70,13 @@ final class ControllerChannel {
 
     /** Sends the request with its client's principal and address (KIP-590). Returns null if no answer has come. */
     static EnvelopeResponse send(KafkaApis apis, Node controller, Request request) throws Exception {
-        if (!controller.equals(connectedTo)) {
+        if (!controller.equals(connectedTo) || apis.metrics() != connectedFrom) {
             close();
             BrokerEndPoint address = new BrokerEndPoint(controller.id(), controller.host(), controller.port());
             connection = (BlockingSend) connect.newInstance(address, apis.config(), apis.metrics(), Time.SYSTEM, 0,
                 Integer.toString(apis.config().brokerId()), new LogContext("[zk2kraft forwarding] "));
             connectedTo = controller;
+            connectedFrom = apis.metrics();
         }
         RequestHeader header = request.header();
         ByteBuffer bytes = RequestUtils.serialize(header.data(), header.headerVersion(), bodyOf(request).data(), header.apiVersion());

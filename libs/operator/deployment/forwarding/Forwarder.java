@@ -36,6 +36,9 @@ public final class Forwarder {
     private static volatile int brokerId;
     private static volatile Set<Integer> controllers = Collections.emptySet();
 
+    /** The broker that this thread works for. Kafka's own tests run several in one process. */
+    private static final ThreadLocal<Integer> CURRENT_BROKER = ThreadLocal.withInitial(() -> brokerId);
+
     static void switchTo(int broker, String ids) {
         WORKER.setKeepAliveTime(1, TimeUnit.MINUTES);
         WORKER.allowCoreThreadTimeOut(true);
@@ -50,17 +53,21 @@ public final class Forwarder {
         return !controllers.isEmpty();
     }
 
+    public static void noteBroker(KafkaApis apis) {
+        CURRENT_BROKER.set(apis.config().brokerId());
+    }
+
     public static void hideControllers(MetadataResponseData response) {
         response.brokers().removeIf(broker -> controllers.contains(broker.nodeId()));
         if (controllers.contains(response.controllerId())) {
-            response.setControllerId(brokerId);
+            response.setControllerId(CURRENT_BROKER.get());
         }
     }
 
     public static void hideControllers(DescribeClusterResponseData response) {
         response.brokers().removeIf(broker -> controllers.contains(broker.brokerId()));
         if (controllers.contains(response.controllerId())) {
-            response.setControllerId(brokerId);
+            response.setControllerId(CURRENT_BROKER.get());
         }
     }
 
@@ -69,7 +76,7 @@ public final class Forwarder {
         // During the copy this broker has lost the role, but still tells clients that it has it.
         boolean hasResigned = !((ZkSupport) apis.metadataSupport()).controller().isActive();
         Node controller = ControllerChannel.findController(apis);
-        if (isOn() && hasResigned && controller != null && controller.id() == brokerId) {
+        if (isOn() && hasResigned && controller != null && controller.id() == apis.config().brokerId()) {
             retry(apis, request);
             return true;
         }

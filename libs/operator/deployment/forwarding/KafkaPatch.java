@@ -6,31 +6,30 @@ import java.lang.instrument.Instrumentation;
 import java.security.ProtectionDomain;
 import java.util.Arrays;
 import java.util.HashSet;
-import java.util.List;
 import java.util.Set;
 
 import javassist.ClassPool;
 import javassist.CtClass;
 import javassist.LoaderClassPath;
 import javassist.bytecode.ConstPool;
+import kafka.server.KafkaApis;
+import org.apache.kafka.common.requests.DescribeClusterResponse;
+import org.apache.kafka.common.requests.MetadataResponse;
 
-/** All changes of Kafka's code. Each is one added call, and none is on the path of a Produce or a Fetch. */
+/** All changes of Kafka's code. Each adds a call, and none is on the path of a Produce or a Fetch. */
 final class KafkaPatch implements ClassFileTransformer {
-    private static final String APIS = "kafka.server.KafkaApis";
-    private static final String METADATA = "org.apache.kafka.common.requests.MetadataResponse";
-    private static final String CLUSTER = "org.apache.kafka.common.requests.DescribeClusterResponse";
-    private static final List<String> CHANGED = Arrays.asList(APIS, METADATA, CLUSTER);
+    private static final Class<?>[] CHANGED = {KafkaApis.class, MetadataResponse.class, DescribeClusterResponse.class};
 
-    private final Set<String> transformed = new HashSet<>();
+    private final Set<Class<?>> transformed = new HashSet<>();
 
     /** Null while Kafka's classes are unchanged. */
     private Instrumentation jvm;
 
     private static void change(CtClass type) throws Exception {
-        if (type.getName().equals(METADATA)) {
-            String signature = "(ZILjava/util/Collection;Ljava/lang/String;ILjava/util/List;I)L" + METADATA.replace('.', '/') + ";";
+        if (type.getName().equals(MetadataResponse.class.getName())) {
+            String signature = "(ZILjava/util/Collection;Ljava/lang/String;ILjava/util/List;I)Lorg/apache/kafka/common/requests/MetadataResponse;";
             type.getMethod("prepareResponse", signature).insertAfter("zk2kraft.Forwarder.hideControllers($_.data());");
-        } else if (type.getName().equals(CLUSTER)) {
+        } else if (type.getName().equals(DescribeClusterResponse.class.getName())) {
             type.getConstructor("(Lorg/apache/kafka/common/message/DescribeClusterResponseData;)V")
                 .insertAfter("zk2kraft.Forwarder.hideControllers($1);");
         } else {
@@ -44,6 +43,9 @@ final class KafkaPatch implements ClassFileTransformer {
             for (String handler : Arrays.asList("handleAlterConfigsRequest", "handleIncrementalAlterConfigsRequest",
                     "handleAlterClientQuotasRequest", "handleCreateAcls", "handleDeleteAcls")) {
                 type.getDeclaredMethod(handler).insertBefore("if (zk2kraft.Forwarder.takeSettings($0, $1)) return;");
+            }
+            for (String handler : Arrays.asList("handleTopicMetadataRequest", "handleDescribeCluster")) {
+                type.getDeclaredMethod(handler).insertBefore("zk2kraft.Forwarder.noteBroker($0);");
             }
             type.getDeclaredMethod("handleTopicMetadataRequest").insertBefore("zk2kraft.ClientCensus.note($1.context());");
         }
@@ -59,8 +61,9 @@ final class KafkaPatch implements ClassFileTransformer {
             }
         }
         ControllerChannel.verify();
-        for (String name : CHANGED) {
-            change(pool.get(name));
+        ClientCensus.verify();
+        for (Class<?> type : CHANGED) {
+            change(pool.get(type.getName()));
         }
         return new KafkaPatch();
     }
@@ -94,17 +97,14 @@ final class KafkaPatch implements ClassFileTransformer {
         jvm = instrumentation;
         transformed.clear();
         jvm.addTransformer(this, true);
-        boolean isComplete = false;
         try {
-            retransform();
-            isComplete = transformed.containsAll(CHANGED);
-        } finally {
-            if (!isComplete) {
-                revert();
+            jvm.retransformClasses(CHANGED);
+            if (transformed.size() < CHANGED.length) {
+                throw new IllegalStateException("another agent has changed Kafka's classes in a way that this one can't work with");
             }
-        }
-        if (!isComplete) {
-            throw new IllegalStateException("another agent has changed Kafka's classes in a way that this one can't work with");
+        } catch (Exception | Error failure) {
+            revert();
+            throw failure;
         }
     }
 
@@ -112,31 +112,24 @@ final class KafkaPatch implements ClassFileTransformer {
     void revert() throws Exception {
         if (jvm != null) {
             jvm.removeTransformer(this);
-            retransform();
+            jvm.retransformClasses(CHANGED);
             jvm = null;
         }
     }
 
-    private void retransform() throws Exception {
-        Class<?>[] types = new Class<?>[CHANGED.size()];
-        for (int index = 0; index < types.length; index++) {
-            types[index] = Class.forName(CHANGED.get(index), false, ClassLoader.getSystemClassLoader());
-        }
-        jvm.retransformClasses(types);
-    }
-
     @Override
     public byte[] transform(ClassLoader loader, String name, Class<?> redefined, ProtectionDomain domain, byte[] code) {
-        if (redefined == null || loader != ClassLoader.getSystemClassLoader() || !CHANGED.contains(redefined.getName())) {
+        if (!Arrays.asList(CHANGED).contains(redefined)) {
             return null;
         }
         try {
             CtClass type = createPool().makeClass(new ByteArrayInputStream(code));
             change(type);
             byte[] changed = type.toBytecode();
-            transformed.add(redefined.getName());
+            transformed.add(redefined);
             return changed;
         } catch (Exception failure) {
+            // Then `apply` finds the class missing from `transformed`.
             return null;
         }
     }
