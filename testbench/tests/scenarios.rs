@@ -5,8 +5,7 @@ use std::process::ExitCode;
 use trials::judges::{check_part, check_twin, find_broken_check, find_difference};
 use trials::{Failed, TrialList};
 
-const ON_ZOOKEEPER: &str =
-    "interop kafka-tests --zookeeper-mode DeleteTopicsRequestTest#testValidDeleteTopicRequests(java.lang.String)";
+const ON_ZOOKEEPER: &str = "interop kafka-tests --zookeeper-mode DeleteTopicsRequestTest#testValidDeleteTopicRequests";
 
 /// The brokers of the first history have migration settings and ZooKeeper 3.4, and those of the second a control plane listener.
 const SHORT_HISTORIES: &str = "twin --quick --seed 13 --histories 2 --shrink 0";

@@ -103,7 +103,7 @@ final class Graft {
         }
     }
 
-    /** Sends the requests that a test has for the controller to ours. */
+    /** Sends the requests that a test has for the controller to a broker, which forwards them. */
     static final class ControllerSockets {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
         static Object enter() {

@@ -13,17 +13,15 @@ import java.util.function.Function;
 import java.util.stream.Collectors;
 import kafka.controller.ControllerContext;
 import kafka.controller.KafkaController;
-import kafka.network.SocketServer;
 import kafka.server.KafkaBroker;
 import kafka.server.KafkaServer;
 import kafka.zk.KafkaZkClient;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.test.TestUtils;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Has our controller take over the brokers of a test in ZooKeeper mode.
+ * Attaches the forwarding agent to the brokers of a test in ZooKeeper mode, and has our controller take them over.
  * That happens once the harness has started all its brokers, or after the first broker that a test starts itself.
  */
 public final class Takeover {
@@ -36,7 +34,6 @@ public final class Takeover {
     private static Takeover current;
 
     private final Path folder = Files.createTempDirectory("judged-");
-    private final TakeoverSettings settings;
     private final ControllerProcess controller;
 
     public static synchronized void harnessStarts() {
@@ -58,7 +55,9 @@ public final class Takeover {
         try {
             current = new Takeover(BROKERS.get(0));
             current.controller.awaitChecks();
+            Agent.order(current.folder, BROKERS.get(0).config().brokerId(), "" + NODE_ID);
             ControllerProcess.ask(current.dataDirectory(), TAKE_OVER);
+            Agent.requireForwarding(current.dataDirectory());
         } catch (IOException | GeneralSecurityException | RuntimeException error) {
             hasBeenRefused = true;
             // The test may not have a reference to them yet, and their threads would fail the next test.
@@ -75,6 +74,7 @@ public final class Takeover {
     /** Ends the controller of a test, and returns whether the test has started a broker. */
     static synchronized boolean end(boolean showsLog) {
         boolean hadBrokers = !BROKERS.isEmpty();
+        if (current != null) Agent.order(current.folder, BROKERS.get(0).config().brokerId(), "");
         BROKERS.clear();
         isHarnessStarting = false;
         if (current == null) return hadBrokers;
@@ -91,13 +91,17 @@ public final class Takeover {
     }
 
     private Takeover(KafkaServer broker) throws IOException, GeneralSecurityException {
-        settings = new TakeoverSettings(broker.config(), NODE_ID, dataDirectory(), folder);
+        TakeoverSettings settings = new TakeoverSettings(broker.config(), NODE_ID, dataDirectory(), folder);
         controller = new ControllerProcess(NODE_ID, List.of("controller", "run", settings.controllerFile), folder.resolve("controller.log"));
         controller.start();
     }
 
     private String dataDirectory() {
         return folder.resolve("controller").toString();
+    }
+
+    private static KafkaServer findRunningBroker() {
+        return BROKERS.stream().filter(StandIn::isRunning).findFirst().orElseThrow();
     }
 
     /** Replaces {@code TestUtils.waitUntilBrokerMetadataIsPropagated}, because brokers count the controller as one of them. */
@@ -109,17 +113,16 @@ public final class Takeover {
         TestUtils.waitForCondition(() -> brokers.stream().map(known).allMatch(expected::equals), timeoutMs, "the brokers don't know each other");
     }
 
-    /** Replaces {@code BaseRequestTest.controllerSocketServer}; null before the takeover. */
+    /** Replaces {@code BaseRequestTest.controllerSocketServer}: each broker tells its clients that it is the controller. Null before the takeover. */
     public static synchronized Object controllerSockets() {
         if (current == null) return null;
-        Map<ListenerName, Integer> ports = current.settings.ports;
-        return StandIn.mock(SocketServer.class, Map.of("boundPort", call -> ports.get(call.<ListenerName>getArgument(0))));
+        return findRunningBroker().socketServer();
     }
 
     /** Replaces {@code KafkaServerTestHarness.getController}, of which the harness asks topic ids; null before the takeover. */
     public static synchronized Object controllerBroker() {
         if (current == null) return null;
-        KafkaZkClient zooKeeper = BROKERS.stream().filter(StandIn::isRunning).findFirst().orElseThrow().zkClient();
+        KafkaZkClient zooKeeper = findRunningBroker().zkClient();
         var ids = new scala.collection.mutable.HashMap<String, Uuid>();
         var names = new scala.collection.mutable.HashMap<Uuid, String>();
         CollectionConverters.asJava(zooKeeper.getTopicIdsForTopics(zooKeeper.getAllTopicsInCluster(false))).forEach((name, id) -> {

@@ -43,7 +43,7 @@ final class TakeoverSettings {
 
     final String controllerFile;
     /** The controller's port at each of the broker's listeners. */
-    final Map<ListenerName, Integer> ports = new HashMap<>();
+    private final Map<ListenerName, Integer> ports = new HashMap<>();
 
     private final KafkaConfig broker;
     private final Path folder;

@@ -33,7 +33,7 @@ enum ControllerUnderTest {
 /// What to run.
 #[derive(clap::Args)]
 pub(crate) struct KafkaTestsOptions {
-    /// Classes of Kafka's tests, with or without their packages, or CLASS#METHOD(TYPES) [default: all]
+    /// Classes of Kafka's tests, with or without their packages, or CLASS#METHOD+METHOD for some of their tests [default: all]
     #[arg(value_name = "CLASS")]
     classes: Vec<String>,
 
@@ -41,7 +41,7 @@ pub(crate) struct KafkaTestsOptions {
     #[arg(long, value_name = "WHOSE", default_value = "ours")]
     controllers: Vec<ControllerUnderTest>,
 
-    /// Run the tests whose brokers are in ZooKeeper mode: our controller takes them over when they have started
+    /// Run the tests whose brokers are in ZooKeeper mode: they get the forwarding agent, and our controller takes them over
     #[arg(long, conflicts_with_all = ["tls", "kill_leaders", "pause_leaders"])]
     zookeeper_mode: bool,
 
@@ -102,14 +102,15 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
     let mut findings = PartFindings::new();
     let mut rows = Vec::new();
     let mut runs = Vec::new();
-    for class in &wanted {
+    for selection in &wanted {
+        let class = selection.split('#').next().unwrap_or(selection);
         for &controllers in judged {
             let exceptions = match controllers {
-                ControllerUnderTest::Ours => class.split('#').next().and_then(|class| known.get(class)),
+                ControllerUnderTest::Ours => known.get(class),
                 _ => None,
             };
-            let run = judge.run(class, controllers, &conditions, exceptions);
-            runs.push(run.map(move |result| (class.as_str(), controllers, result)));
+            let run = judge.run(selection, controllers, &conditions, exceptions);
+            runs.push(run.map(move |result| (class, controllers, result)));
         }
     }
     let mut runs = stream::iter(runs).buffer_unordered(options.jobs.get());
@@ -137,6 +138,9 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
         for test in &result.failed {
             lab.note(format_args!("  {}: {}", test.name, test.reason));
         }
+        for test in &result.differing {
+            lab.note(format_args!("  {} differs: {}", test.name, test.reason));
+        }
         if let Some(file) = &result.output {
             lab.note(format_args!("  the output is in {}", file.display()));
         }
@@ -147,9 +151,9 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
     }
     for controllers in judged {
         let results = rows.iter().filter(|row| row.controllers == *controllers).map(|row| &row.result);
-        let tests: usize = results.map(|result| result.passed + result.failed.len()).sum();
+        let tests: usize = results.map(|result| result.passed + result.failed.len() + result.differing.len()).sum();
         let promise = match controllers {
-            ControllerUnderTest::Ours => "one of Kafka's tests passes with our controller",
+            ControllerUnderTest::Ours => "one of Kafka's tests passes with our controller, or differs as announced",
             _ => "one of Kafka's tests has run with another controller, for comparison",
         };
         findings.count_checks(promise, tests);
@@ -157,6 +161,11 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
     rows.sort_by_key(|row| (row.class, row.controllers));
     for line in table(&rows) {
         findings.add_line(line);
+    }
+    for row in &rows {
+        for method in &row.result.no_longer_differing {
+            findings.add_line(format!("listed as differing, but passed: {} {method}", row.class));
+        }
     }
     if options.kill_leaders || options.pause_leaders {
         let disturbances: usize = rows.iter().map(|row| row.result.disturbances).sum();
@@ -206,7 +215,7 @@ mod tests {
     #[test]
     fn a_class_may_be_named_without_its_package() {
         let known = ["kafka.server.A", "kafka.api.B"];
-        for (named, whole) in [("A", "kafka.server.A"), ("B#m(int)", "kafka.api.B#m(int)"), ("x.C", "x.C")] {
+        for (named, whole) in [("A", "kafka.server.A"), ("B#m+n", "kafka.api.B#m+n"), ("x.C", "x.C")] {
             assert_eq!(whole_name(named, known.iter()), whole);
         }
     }

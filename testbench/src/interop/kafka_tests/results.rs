@@ -1,5 +1,6 @@
 //! Reads the results of a class of Kafka's tests, as `java/judge/Results.java` writes them.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use diagnostics::Failure;
@@ -10,6 +11,9 @@ use super::classes::{TestException, TestExceptions};
 /// The error of tests that access the controller's own Java objects (`StandIn.java`).
 const WHITE_BOX: &str = "looks into the controller's own Java objects";
 
+/// The error of tests that have not begun, because the takeover has failed (`Takeover.java`).
+const NOT_TAKEN_OVER: &str = "the brokers were not taken over";
+
 /// A test in a class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct NamedTest {
@@ -18,15 +22,26 @@ pub(super) struct NamedTest {
     pub(super) reason: String,
 }
 
+impl NamedTest {
+    fn method(&self) -> &str {
+        self.name.split(' ').next().unwrap_or_default()
+    }
+}
+
 /// The results of a class.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub(super) struct ClassResult {
     pub(super) passed: usize,
-    /// Number of these that expected another wording.
+    /// The methods with a run that has passed.
+    #[serde(skip)]
+    passed_methods: BTreeSet<String>,
+    /// Number of passed tests that expected another wording.
     pub(super) in_other_words: usize,
     pub(super) failed: Vec<NamedTest>,
     /// Tests that fail because of a difference that operators are told of.
     pub(super) differing: Vec<NamedTest>,
+    /// Methods that are listed as differing, although all their runs have passed.
+    pub(super) no_longer_differing: Vec<String>,
     /// Tests that can't be applied to our controller.
     pub(super) not_applicable: Vec<NamedTest>,
     /// Number of runs in the other mode, of those without a broker, and of those that Kafka itself skips.
@@ -55,6 +70,7 @@ impl ClassResult {
             match outcome {
                 "passed" => {
                     result.passed += 1;
+                    result.passed_methods.insert(method.to_owned());
                     result.in_other_words += usize::from(!wording.is_empty());
                 }
                 "skipped" => result.left_out += 1,
@@ -70,16 +86,27 @@ impl ClassResult {
         [self.passed, self.in_other_words, self.failed.len(), self.differing.len(), self.not_applicable.len()]
     }
 
-    /// Removes failures that have a reason, by the name of their method.
+    /// Removes failures that have a reason, by the name of their method, and notes the differences that have gone.
     pub(super) fn remove_excepted(&mut self, exceptions: &TestExceptions) {
+        for method in &self.passed_methods {
+            let is_listed = matches!(exceptions.get(method.as_str()), Some(TestException::Differs(_)));
+            let has_failed = self.failed.iter().chain(&self.not_applicable).any(|test| test.method() == method);
+            if is_listed && !has_failed {
+                self.no_longer_differing.push(method.clone());
+            }
+        }
         for test in std::mem::take(&mut self.failed) {
-            let method = test.name.split(' ').next().unwrap_or_default();
-            match exceptions.get(method).or(exceptions.get("*")) {
-                Some(&TestException::NotApplicable(why)) => {
+            let exception = exceptions.get(test.method()).or(exceptions.get("*")).copied();
+            match exception {
+                Some(TestException::NotApplicable(why)) => {
                     self.not_applicable.push(NamedTest { reason: why.to_owned(), ..test })
                 }
-                Some(&TestException::Differs(how)) => self.differing.push(NamedTest { reason: how.to_owned(), ..test }),
-                None => self.failed.push(test),
+                Some(TestException::Differs(how)) if !test.reason.contains(NOT_TAKEN_OVER) => {
+                    // The error shows whether the listed difference is still the cause.
+                    let reason = format!("{how}; the error: {}", test.reason);
+                    self.differing.push(NamedTest { reason, ..test });
+                }
+                _ => self.failed.push(test),
             }
         }
     }
@@ -103,7 +130,7 @@ mod tests {
         assert_eq!(names(&result.failed), ["testC [2] quorum=kraft"]);
         assert_eq!(names(&result.not_applicable), ["testD [2] quorum=kraft"]);
         let mut differs = result.clone();
-        differs.remove_excepted(&[("testA", TestException::Differs("another test"))].into());
+        differs.remove_excepted(&[("testE", TestException::Differs("another test"))].into());
         assert_eq!(differs, result);
         differs.remove_excepted(&[("*", TestException::Differs("it is sooner"))].into());
         assert_eq!((names(&differs.differing), differs.not_applicable.len()), (names(&result.failed), 1));
@@ -111,5 +138,22 @@ mod tests {
         assert!(result.failed.is_empty());
         assert_eq!(result.not_applicable[1].reason, "it wants a policy in Java");
         assert!(ClassResult::read("half a line").is_err());
+    }
+
+    #[test]
+    fn a_difference_has_gone_only_if_every_run_of_its_method_passes() {
+        let lines = format!("{LINES}kafka.T\ttestB\t[3] quorum=other\tfailed\t0\tjava.lang.AssertionError: 1\t\n");
+        let mut result = ClassResult::read(&lines).unwrap();
+        let listed = ["testA", "testB", "testC", "testD", "testNotRun"];
+        result.remove_excepted(&listed.map(|method| (method, TestException::Differs("it is sooner"))).into());
+        assert_eq!(result.no_longer_differing, ["testA"]);
+        assert_eq!(result.differing[1].reason, "it is sooner; the error: java.lang.AssertionError: 1");
+    }
+
+    #[test]
+    fn a_failed_takeover_is_not_an_announced_difference() {
+        let mut result = ClassResult::read(&format!("kafka.T\ttestA\t\tfailed\t0\t{NOT_TAKEN_OVER}\t\n")).unwrap();
+        result.remove_excepted(&[("testA", TestException::Differs("it is sooner"))].into());
+        assert_eq!((result.failed.len(), result.differing.len()), (1, 0));
     }
 }

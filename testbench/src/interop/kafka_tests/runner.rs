@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::failed;
+use deployment::forwarding::FORWARDING_JAR;
 use diagnostics::{Failure, run_blocking};
 use local_process::ChildProcess;
 use terminal::Shell;
@@ -31,11 +32,12 @@ const POLL: Duration = Duration::from_millis(100);
 const TAIL_LINES: usize = 8;
 
 /// The sources that are compiled on top of Kafka's tests: `testbench/java`.
-const SOURCES: [(&str, &str); 12] = [
+const SOURCES: [(&str, &str); 13] = [
     ("Main.java", include_str!("../../../java/judge/Main.java")),
     ("Results.java", include_str!("../../../java/judge/Results.java")),
     ("BrokerMode.java", include_str!("../../../java/judge/BrokerMode.java")),
     ("Takeover.java", include_str!("../../../java/judge/Takeover.java")),
+    ("Agent.java", include_str!("../../../java/judge/Agent.java")),
     ("TakeoverSettings.java", include_str!("../../../java/judge/TakeoverSettings.java")),
     ("Graft.java", include_str!("../../../java/judge/Graft.java")),
     ("Wording.java", include_str!("../../../java/judge/Wording.java")),
@@ -154,6 +156,10 @@ impl KafkaTestRunner {
         let agent = jars.iter().find(|jar| jar.to_string_lossy().contains("byte-buddy-agent"));
         let agent =
             agent.ok_or_else(|| Failure::failed("the agent that changes classes is not among the jars"))?.clone();
+        let forwarding = folder.join("forwarding.jar");
+        fs::write(&forwarding, FORWARDING_JAR)
+            .map_err(|error| Failure::failed(format!("{}: {error}", forwarding.display())))?;
+        jars.push(forwarding);
         let jars = class_path(&jars);
         let classes = compile(&java, &jars, &SOURCES, &folder)?;
         for (name, text) in [EXTENSIONS, LOGGING] {
@@ -164,11 +170,11 @@ impl KafkaTestRunner {
         Ok(Self { java, class_path: format!("{}:{jars}", classes.display()), agent, folder })
     }
 
-    /// Runs a class, or `CLASS#METHOD(TYPES)`, to its end. Its output is kept if a test fails that is not among the
+    /// Runs a class, or `CLASS#METHOD+METHOD`, to its end. Its output is kept if a test fails that is not among the
     /// `exceptions`.
     ///
     /// # Errors
-    /// It can't be run, wrote no results, or takes longer than half an hour.
+    /// It can't be run, wrote no results, ended early, or takes longer than half an hour.
     pub(super) async fn run(
         &self,
         class: &str,
@@ -176,7 +182,9 @@ impl KafkaTestRunner {
         conditions: &TestConditions,
         exceptions: Option<&TestExceptions>,
     ) -> Result<ClassResult, Failure> {
-        let name: String = class.chars().map(|c| if c.is_alphanumeric() || c == '.' { c } else { '_' }).collect();
+        // The names of all methods would be too long for a folder.
+        let first = class.split('+').next().unwrap_or(class);
+        let name: String = first.chars().map(|c| if c.is_alphanumeric() || c == '.' { c } else { '_' }).collect();
         let place = self.folder.join(format!("{name}-{judged:?}"));
         let temporary = place.join("tmp");
         let not_run = |reason: String| Failure::failed(format!("{class} did not run")).why(reason);
@@ -217,7 +225,10 @@ impl KafkaTestRunner {
             fs::rename(&log, &kept).map(|()| kept)
         };
         let deadline = Instant::now() + CLASS_MAX;
-        while process.poll_exit_status().is_none() {
+        let status = loop {
+            if let Some(status) = process.poll_exit_status() {
+                break status;
+            }
             if Instant::now() > deadline {
                 let kept = keep_output().map_err(|error| not_run(error.to_string()))?;
                 return Err(not_run(format!(
@@ -227,9 +238,9 @@ impl KafkaTestRunner {
                 )));
             }
             sleep(POLL).await;
-        }
+        };
         let text = fs::read_to_string(&results).unwrap_or_default();
-        if text.is_empty() {
+        if text.is_empty() || !status.success() {
             return Err(not_run(tail(&fs::read_to_string(&log).unwrap_or_default(), TAIL_LINES)));
         }
         let disturbances = fs::read_to_string(place.join(DISTURBANCES)).unwrap_or_default().lines().count();
@@ -241,7 +252,9 @@ impl KafkaTestRunner {
         let output = output.map_err(|error| not_run(error.to_string()))?;
         // Hundreds of brokers leave their logs there.
         drop(fs::remove_dir_all(&place));
-        Ok(ClassResult { disturbances, output, ..result })
+        result.disturbances = disturbances;
+        result.output = output;
+        Ok(result)
     }
 }
 
