@@ -23,6 +23,7 @@ mod plugins;
 mod run;
 mod wait;
 
+pub use deployment::forwarding::AgentOrder;
 pub use metadata_core::message_code::MessageCode;
 pub use testbed::kafka::{check_code, topic_name};
 pub use testbed::reserve_port;
@@ -42,6 +43,7 @@ pub use self::local::firewall::NameFirewall;
 pub use self::local::installation::lay_out_release;
 pub use self::local::requests::{LeaderAnswer, PendingTakeover};
 pub use self::local::setup::ClusterSetup;
+pub use self::local::watcher::AgentWatcher;
 pub use self::local::zookeeper::{TestZooKeeper, ZooKeeperLink};
 pub use self::manual_restart::ManualRestart;
 pub use self::plugins::{SWAPPING_BUILDER, build_plugins};

@@ -10,6 +10,7 @@ pub(crate) mod requests;
 mod services;
 pub(crate) mod setup;
 mod status;
+pub(crate) mod watcher;
 pub(crate) mod zookeeper;
 
 use std::collections::BTreeMap;

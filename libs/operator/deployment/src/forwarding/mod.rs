@@ -53,6 +53,18 @@ impl AgentOrder {
         };
         order.text()
     }
+
+    fn encode_with_jar(&self, broker: NodeId) -> [String; 2] {
+        [encode(FORWARDING_JAR), encode(self.to_text(broker))]
+    }
+}
+
+/// A script for the broker's user that never ends, and gives the order to each new process with the file `config`.
+/// `java_home` is as in [`AgentHost`].
+pub fn write_watcher(broker: NodeId, java_home: &str, config: &str, order: &AgentOrder) -> String {
+    let [jar, text] = order.encode_with_jar(broker);
+    let script = ShellScript::new(FUNCTIONS).with("java_home", java_home);
+    script.then(shell_command!("keep_attached {} {} {}", config, jar, text)).text()
 }
 
 /// Why a broker can't have the agent, such as "its Java forbids that with -XX:+DisableAttachMechanism".
@@ -99,7 +111,7 @@ impl AgentHost<'_> {
     /// # Errors
     /// As [`Self::try_agent`]. The order may have arrived all the same.
     pub async fn order(&self, order: &AgentOrder) -> Result<AgentAnswer, Failure> {
-        let [jar, text] = self.encode_arguments(order);
+        let [jar, text] = order.encode_with_jar(self.id);
         let call = match order {
             AgentOrder::Forward(_) | AgentOrder::ListClients => {
                 shell_command!("order_agent {} {} | emit agent-answer", jar, text)
@@ -113,17 +125,6 @@ impl AgentHost<'_> {
             }
         };
         self.ask("give an order to the forwarding agent", call).await
-    }
-
-    /// A script for the broker's user that never ends, and gives the order to each new process with the file `config`.
-    pub fn write_watcher(&self, config: &str, order: &AgentOrder) -> String {
-        let [jar, text] = self.encode_arguments(order);
-        let script = ShellScript::new(FUNCTIONS).with("java_home", self.java_home);
-        script.then(shell_command!("keep_attached {} {} {}", config, jar, text)).text()
-    }
-
-    fn encode_arguments(&self, order: &AgentOrder) -> [String; 2] {
-        [encode(FORWARDING_JAR), encode(order.to_text(self.id))]
     }
 
     async fn ask(&self, purpose: &str, call: ShellCommand) -> Result<AgentAnswer, Failure> {

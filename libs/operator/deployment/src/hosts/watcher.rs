@@ -12,7 +12,7 @@ use super::controller::UNITS;
 use super::units::render_watcher_unit;
 use super::{BrokerHost, BrokerPlace};
 use crate::change::{FileRights, MachineChange, MachineStep, locate_parent};
-use crate::forwarding::{AgentHost, AgentOrder};
+use crate::forwarding::{AgentHost, AgentOrder, write_watcher};
 use crate::machine::checksum;
 use crate::setup::MigrationFile;
 
@@ -94,7 +94,7 @@ impl BrokerHost<'_> {
 
         let files = WatcherFiles::locate(file, id);
         let order = AgentOrder::Forward(controllers.clone());
-        let script_text = self.reach_agent().write_watcher(&file.brokers.config_of(id), &order);
+        let script_text = write_watcher(id, self.release.java_home(), &file.brokers.config_of(id), &order);
         Ok(Some(MachineChange {
             machine: self.found.machine.clone(),
             script: self.script(),
