@@ -47,7 +47,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-            debian-archive-keyring debootstrap krb5-admin-server krb5-kdc musl-tools systemd-container
+            debian-archive-keyring debootstrap krb5-admin-server krb5-kdc musl-tools nftables systemd-container
       # Old releases of the clients need Python 3.11. The last one named is the default.
       - uses: actions/setup-python@v5
         with:

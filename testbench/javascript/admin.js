@@ -1,11 +1,15 @@
 // kafkajs creates topics for the scenario `unnoticed`. The arguments and the output are those of `testbench/go/admin`.
+const dns = require("node:dns");
 const fs = require("node:fs");
 const net = require("node:net");
-const tls = require("node:tls");
 const { Kafka, logLevel } = require("kafkajs");
 
 const PATIENCE = 90_000;
-const [login, open, bootstraps, prefix] = process.argv.slice(3);
+const [login, bootstraps, prefix] = process.argv.slice(3);
+
+// The brokers listen only on IPv4, and on a busy machine Node.js would give that up for IPv6.
+dns.setDefaultResultOrder("ipv4first");
+net.setDefaultAutoSelectFamily(false);
 
 const read = (file) => fs.readFileSync(file, "utf8");
 const credentials =
@@ -14,17 +18,8 @@ const credentials =
     : { sasl: { mechanism: "scram-sha-512", username: "worker", password: "users-secret" } };
 
 async function create(bootstrap, topic) {
-  const closed = new Set();
-  const socketFactory = ({ host, port, ssl, onConnect }) => {
-    if (!open.split(",").includes(`${host}:${port}`)) {
-      closed.add(`${host}:${port}`);
-      throw new Error("the firewall does not open this port");
-    }
-    const address = { host, port, family: 4 };
-    return ssl ? tls.connect({ ...address, ...ssl }, onConnect) : net.connect(address, onConnect);
-  };
   const timeouts = { connectionTimeout: PATIENCE, authenticationTimeout: PATIENCE, requestTimeout: PATIENCE };
-  const settings = { brokers: [bootstrap], logLevel: logLevel.NOTHING, socketFactory, ...timeouts, ...credentials };
+  const settings = { brokers: [bootstrap], logLevel: logLevel.NOTHING, ...timeouts, ...credentials };
   const admin = new Kafka(settings).admin();
   let end;
   try {
@@ -35,7 +30,7 @@ async function create(bootstrap, topic) {
     end = `failed ${(error.errors ?? [error]).map((cause) => cause.type ?? cause.message).join()}`;
   }
   await admin.disconnect();
-  return closed.size > 0 ? `failed at the firewall: ${[...closed]}` : end;
+  return end;
 }
 
 async function main() {

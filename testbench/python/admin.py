@@ -23,22 +23,18 @@ LOGINS = {
 }
 
 
-def create(login: str, open_addresses: set[str], bootstrap: str, topic: str) -> str:
+def create(login: str, bootstrap: str, topic: str) -> str:
     admin = AdminClient({"bootstrap.servers": bootstrap, "broker.address.family": "v4", "log_level": 0} | LOGINS[login])
     try:
-        # This binding has no hook for connections, so a node behind the firewall counts as soon as it is listed.
-        nodes = admin.list_topics(timeout=PATIENCE).brokers.values()
-        if closed := {f"{node.host}:{node.port}" for node in nodes} - open_addresses:
-            return f"failed at the firewall: {closed}"
         admin.create_topics([NewTopic(topic, 1, 1)], request_timeout=PATIENCE)[topic].result()
     except KafkaException as error:
         return "failed " + " ".join(str(error).split())
     return "ok"
 
 
-def main(login: str, open_addresses: str, bootstraps: str, topic: str) -> None:
+def main(login: str, bootstraps: str, topic: str) -> None:
     for number, bootstrap in enumerate(bootstraps.split(",")):
-        print(create(login, set(open_addresses.split(",")), bootstrap, f"{topic}-{number}"), flush=True)
+        print(create(login, bootstrap, f"{topic}-{number}"), flush=True)
 
 
 main(*sys.argv[2:])

@@ -1,9 +1,10 @@
-// Attempts of admin clients behind a firewall, for the scenario `unnoticed`.
+// Attempts of admin clients, for the scenario `unnoticed`.
 //
-//	admin CLIENT scram|mtls OPEN_ADDRESSES BOOTSTRAP_ADDRESSES TOPIC
+//	admin CLIENT scram|mtls BOOTSTRAP_ADDRESSES TOPIC
 //
 // Each bootstrap address gets one attempt with a new client, and one line that begins with `ok`, `not-controller`,
 // `no-controller`, `unavailable` or `failed`. `testbench/python/admin.py` and `testbench/javascript/admin.js` take the same arguments.
+// The client `find-controller` prints the controller's address after `ok`.
 package main
 
 import (
@@ -17,7 +18,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,37 +35,7 @@ const (
 	scalersHost = "127.0.0.9"
 )
 
-var errFirewall = errors.New("the firewall does not open this port")
-
-// firewall is the libraries' only way to the network.
-type firewall struct {
-	open   []string
-	dialer net.Dialer
-	// A library may swallow the error, or try another node.
-	hasBlocked atomic.Bool
-}
-
-func (f *firewall) admit(address string) error {
-	if slices.Contains(f.open, address) {
-		return nil
-	}
-	f.hasBlocked.Store(true)
-	return fmt.Errorf("%s: %w", address, errFirewall)
-}
-
-func (f *firewall) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	if err := f.admit(address); err != nil {
-		return nil, err
-	}
-	return f.dialer.DialContext(ctx, network, address)
-}
-
-func (f *firewall) Dial(network, address string) (net.Conn, error) {
-	return f.DialContext(context.Background(), network, address)
-}
-
 type attempt struct {
-	firewall *firewall
 	// It is nil for SCRAM.
 	certificates *tls.Config
 	bootstrap    string
@@ -89,8 +59,6 @@ func (a attempt) configureSarama(user string) *sarama.Config {
 	config.Metadata.Full = false
 	config.Admin.Retry.Max = 1
 	config.Net.ReadTimeout = patience
-	config.Net.Proxy.Enable = true
-	config.Net.Proxy.Dialer = a.firewall
 	if a.certificates != nil {
 		config.Net.TLS.Enable = true
 		config.Net.TLS.Config = a.certificates
@@ -105,7 +73,7 @@ func (a attempt) configureSarama(user string) *sarama.Config {
 }
 
 // createOnce sends one request to the controller that a new client has learned, and never a second one.
-func (a attempt) createOnce(isDryRun bool, describe func([]*sarama.Broker) *sarama.TopicDetail) error {
+func (a attempt) createOnce(describe func([]*sarama.Broker) *sarama.TopicDetail) error {
 	client, err := sarama.NewClient([]string{a.bootstrap}, a.configureSarama("worker"))
 	if err != nil {
 		return err
@@ -115,9 +83,51 @@ func (a attempt) createOnce(isDryRun bool, describe func([]*sarama.Broker) *sara
 	if err != nil {
 		return err
 	}
+	return a.sendCreation(controller, describe(client.Brokers()), false)
+}
+
+// connect logs in at the bootstrap address, and at no other.
+func (a attempt) connect() (*sarama.Broker, error) {
+	node := sarama.NewBroker(a.bootstrap)
+	if err := node.Open(a.configureSarama("worker")); err != nil {
+		return nil, err
+	}
+	_, err := node.Connected()
+	return node, err
+}
+
+func (a attempt) findController() (string, error) {
+	node, err := a.connect()
+	if err != nil {
+		return "", err
+	}
+	defer node.Close()
+	answer, err := node.GetMetadata(sarama.NewMetadataRequest(sarama.V2_7_0_0, []string{a.topic}))
+	if err != nil {
+		return "", err
+	}
+	for _, listed := range answer.Brokers {
+		if listed.ID() == answer.ControllerID {
+			return listed.Addr(), nil
+		}
+	}
+	return "", sarama.ErrControllerNotAvailable
+}
+
+// plan takes the bootstrap address for the controller's, and only asks whether the topic could be created.
+func (a attempt) plan() error {
+	controller, err := a.connect()
+	if err != nil {
+		return err
+	}
+	defer controller.Close()
+	return a.sendCreation(controller, onePartition(nil), true)
+}
+
+func (a attempt) sendCreation(controller *sarama.Broker, detail *sarama.TopicDetail, isDryRun bool) error {
 	answer, err := controller.CreateTopics(&sarama.CreateTopicsRequest{
 		Version:      3,
-		TopicDetails: map[string]*sarama.TopicDetail{a.topic: describe(client.Brokers())},
+		TopicDetails: map[string]*sarama.TopicDetail{a.topic: detail},
 		Timeout:      patience,
 		ValidateOnly: isDryRun,
 	})
@@ -148,8 +158,9 @@ func partitionOnEach(nodes []*sarama.Broker) *sarama.TopicDetail {
 
 // describeAsScaler does what KEDA does at the start of each poll. sarama sends this request to the controller.
 func (a attempt) describeAsScaler() error {
-	a.firewall.dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(scalersHost)}
-	admin, err := sarama.NewClusterAdmin([]string{a.bootstrap}, a.configureSarama("scaler"))
+	config := a.configureSarama("scaler")
+	config.Net.LocalAddr = &net.TCPAddr{IP: net.ParseIP(scalersHost)}
+	admin, err := sarama.NewClusterAdmin([]string{a.bootstrap}, config)
 	if err != nil {
 		return err
 	}
@@ -193,7 +204,7 @@ func (a attempt) logInAsRubyKafka() error {
 }
 
 func (a attempt) createWithKafkaGo() error {
-	transport := &kafka.Transport{Dial: a.firewall.DialContext, DialTimeout: patience, TLS: a.certificates}
+	transport := &kafka.Transport{Dial: new(net.Dialer).DialContext, DialTimeout: patience, TLS: a.certificates}
 	defer transport.CloseIdleConnections()
 	if a.certificates == nil {
 		mechanism, err := kafkascram.Mechanism(kafkascram.SHA512, "worker", password)
@@ -212,9 +223,9 @@ func (a attempt) createWithKafkaGo() error {
 }
 
 var clients = map[string]func(attempt) error{
-	"terraform":      func(a attempt) error { return a.createOnce(false, onePartition) },
-	"terraform-plan": func(a attempt) error { return a.createOnce(true, onePartition) },
-	"canary":         func(a attempt) error { return a.createOnce(false, partitionOnEach) },
+	"terraform":      func(a attempt) error { return a.createOnce(onePartition) },
+	"terraform-plan": attempt.plan,
+	"canary":         func(a attempt) error { return a.createOnce(partitionOnEach) },
 	"scaler":         attempt.describeAsScaler,
 	"old-login":      attempt.logInAsRubyKafka,
 	"kafka-go":       attempt.createWithKafkaGo,
@@ -226,11 +237,9 @@ func isUnavailable(err error) bool {
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-func (a attempt) describeEnd(err error) string {
+func describeEnd(err error) string {
 	reason := strings.Join(strings.Fields(fmt.Sprint(err)), " ")
 	switch {
-	case a.firewall.hasBlocked.Load():
-		return "failed at the firewall: " + reason
 	case err == nil:
 		return "ok"
 	case errors.Is(err, sarama.ErrNotController):
@@ -259,7 +268,7 @@ func loadCertificates() (*tls.Config, error) {
 }
 
 func main() {
-	client, login, open, bootstraps, topic := os.Args[1], os.Args[2], os.Args[3], os.Args[4], os.Args[5]
+	client, login, bootstraps, topic := os.Args[1], os.Args[2], os.Args[3], os.Args[4]
 	var certificates *tls.Config
 	if login == "mtls" {
 		var err error
@@ -268,7 +277,12 @@ func main() {
 		}
 	}
 	for number, bootstrap := range strings.Split(bootstraps, ",") {
-		a := attempt{&firewall{open: strings.Split(open, ",")}, certificates, bootstrap, fmt.Sprintf("%s-%d", topic, number)}
-		fmt.Println(a.describeEnd(clients[client](a)))
+		a := attempt{certificates, bootstrap, fmt.Sprintf("%s-%d", topic, number)}
+		if client == "find-controller" {
+			address, err := a.findController()
+			fmt.Println(describeEnd(err), address)
+		} else {
+			fmt.Println(describeEnd(clients[client](a)))
+		}
 	}
 }

@@ -23,6 +23,7 @@ const RULES: &str = "RULE:[2:$1@$0](kafka@EXAMPLE\\.TEST)s/.*/admin/,RULE:[1:$1]
 const STARTED_WITHIN: Duration = Duration::from_secs(30);
 
 pub(in crate::interop) struct TestKdc {
+    pub(in crate::interop) port: u16,
     folder: PathBuf,
     _process: ChildProcess,
 }
@@ -97,7 +98,7 @@ impl TestKdc {
             }
         };
         tokio::time::timeout(STARTED_WITHIN, listening).await.map_err(|_| failed().why("krb5kdc does not listen"))?;
-        Ok(Self { folder: folder.to_owned(), _process: process })
+        Ok(Self { port, folder: folder.to_owned(), _process: process })
     }
 
     pub(in crate::interop) fn java_option(&self) -> String {

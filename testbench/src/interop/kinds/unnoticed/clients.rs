@@ -1,6 +1,9 @@
 //! The programs in `testbench/go/admin`, `python/admin.py` and `javascript/admin.js`, and Kafka's own tool for topics.
+//! Each runs behind the firewall.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Stdio;
 
@@ -13,6 +16,7 @@ use testbed::repository_root;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::firewall::ClientFirewall;
 use super::secured::{KERBEROS_LISTENER, MTLS_LISTENER, SecuredBrokers, TOPIC_PREFIX};
 use crate::interop::issuer::WORKER;
 
@@ -36,6 +40,9 @@ const CLIENTS: [(&str, &str); 11] = [
 
 pub(super) struct AdminClients<'a> {
     pub(super) brokers: &'a SecuredBrokers<'a>,
+    firewall: ClientFirewall,
+    /// A closed port at which something listens, to show that the firewall works.
+    decoy: TcpListener,
     go_program: PathBuf,
     java_tools: KafkaInstallation,
     /// The settings of these tools.
@@ -58,22 +65,35 @@ impl<'a> AdminClients<'a> {
         let login = brokers.kdc.client(WORKER).with("security.protocol", "SASL_PLAINTEXT");
         login.with("sasl.mechanism", "GSSAPI").write(&kerberos_file).map_err(Failure::unwritten(&kerberos_file))?;
         let java_tools = run.lab.install_kafka(TestedRelease::V3_9).await?.with_options(&[brokers.kdc.java_option()]);
-        Ok(Self { brokers, go_program, java_tools, kerberos_file, round: Cell::new(0) })
+        let firewall = ClientFirewall::raise(run, &brokers.list_clients_ports()?).await?;
+        let decoy = TcpListener::bind("127.0.0.1:0").map_err(Failure::from_error)?;
+        Ok(Self { brokers, firewall, decoy, go_program, java_tools, kerberos_file, round: Cell::new(0) })
     }
 
-    /// Makes one attempt through each of these brokers, and returns a line for each.
+    /// Runs a client to its end, and returns the lines that it has printed.
+    async fn run_behind_firewall(&self, mut command: Command) -> Result<Vec<String>, Failure> {
+        self.firewall.enclose(&mut command);
+        command.current_dir(&self.brokers.cluster.run.folder).stdin(Stdio::null()).kill_on_drop(true);
+        let output = timeout(STEP_MAX, command.output()).await.map_err(|_| Failure::failed("the client hangs"))?;
+        let output = output.map_err(Failure::from_error)?;
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        if output.status.success() {
+            Ok(stdout.lines().map(str::to_owned).collect())
+        } else {
+            Err(Failure::failed(format!("{}: {} {}", output.status, tail(&stdout, 3), tail(&stderr, 5))))
+        }
+    }
+
+    /// Makes one attempt through each of these addresses, which are separated by commas, and returns a line for each.
     pub(super) async fn attempt(
         &self,
         (client, login): (&str, &str),
-        through: &[usize],
+        bootstraps: &str,
         topic: &str,
     ) -> Result<Vec<String>, Failure> {
-        let cluster = &self.brokers.cluster;
-        let listener = if login == "mtls" { MTLS_LISTENER } else { SASL_LISTENER };
-        let bootstraps = Vec::from_iter(through.iter().filter_map(|id| cluster.brokers[*id].address_at(listener)));
         let mut command = match client {
             "librdkafka" => {
-                let mut python = cluster.run.prepare_python(LIBRDKAFKA).await?;
+                let mut python = self.brokers.cluster.run.prepare_python(LIBRDKAFKA).await?;
                 python.args(["-c", include_str!("../../../../python/admin.py")]);
                 python
             }
@@ -84,26 +104,42 @@ impl<'a> AdminClients<'a> {
             }
             _ => Command::new(&self.go_program),
         };
-        command.args([client, login, &cluster.bootstrap_at(listener), &bootstraps.join(","), topic]);
-        command.current_dir(&cluster.run.folder).stdin(Stdio::null()).kill_on_drop(true);
-
-        let broken = |why: String| Failure::failed(format!("{client} did not get through its attempts: {why}"));
-        let output = timeout(STEP_MAX, command.output()).await.map_err(|_| broken("it hangs".to_owned()))?;
-        let output = output.map_err(|error| broken(error.to_string()))?;
-        let lines = Vec::from_iter(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned));
-        if lines.len() == through.len() {
+        command.args([client, login, bootstraps, topic]);
+        let lines = self.run_behind_firewall(command).await?;
+        if lines.len() == bootstraps.split(',').count() {
             Ok(lines)
         } else {
-            Err(broken(tail(&String::from_utf8_lossy(&output.stderr), 5)))
+            Err(Failure::failed(format!("{client} did not get through its attempts: {lines:?}")))
         }
     }
 
+    async fn attempt_through_each_broker(&self, client: (&str, &str), topic: &str) -> Result<Vec<String>, Failure> {
+        let listener = if client.1 == "mtls" { MTLS_LISTENER } else { SASL_LISTENER };
+        self.attempt(client, &self.brokers.cluster.bootstrap_at(listener), topic).await
+    }
+
     /// librdkafka's packages for Python lack Kerberos.
-    async fn create_with_kerberos(&self, topic: &str) -> Result<String, Failure> {
+    async fn create_with_kerberos(&self, topic: &str) -> Result<Vec<String>, Failure> {
         let bootstrap = self.brokers.cluster.bootstrap_at(KERBEROS_LISTENER);
-        let file = self.kerberos_file.display().to_string();
-        let arguments = ["--bootstrap-server", &bootstrap, "--command-config", &file, "--create", "--topic", topic];
-        self.java_tools.run(KafkaProgram::Topics, &arguments, "").await
+        let mut java = Command::new(self.java_tools.java());
+        java.args(self.java_tools.arguments(KafkaProgram::Topics, &["-Xmx256m"])?);
+        java.args(["--bootstrap-server", bootstrap.as_str(), "--create", "--topic", topic]);
+        java.arg("--command-config").arg(&self.kerberos_file);
+        self.run_behind_firewall(java).await
+    }
+
+    /// Checks that no client has tried a closed port so far. A library may hide that from its user, and try another node.
+    pub(super) async fn check_firewall(&self) -> Result<(), Failure> {
+        let run = self.brokers.cluster.run;
+        let tried = self.firewall.list_refused_ports(run)?;
+        run.check("no client has tried a closed port", tried.is_empty(), format_args!("exceptions: {tried:?}"));
+
+        let decoy = self.decoy.local_addr().map_err(Failure::from_error)?;
+        let line = self.attempt(("find-controller", "scram"), &decoy.to_string(), "orders").await?.concat();
+        let noted = &self.firewall.list_refused_ports(run)? - &tried;
+        let is_refused = line.starts_with("unavailable") && noted == BTreeSet::from([u64::from(decoy.port())]);
+        run.check("the firewall refuses and notes such an attempt", is_refused, format_args!("{noted:?}, {line}"));
+        Ok(())
     }
 
     /// Checks that every client succeeds through every broker, and that no other node is shown to them.
@@ -111,7 +147,8 @@ impl<'a> AdminClients<'a> {
         let prefix = format!("{TOPIC_PREFIX}{}", self.round.replace(self.round.get() + 1));
         let topics = CLIENTS.map(|(client, login)| format!("{prefix}-{client}-{login}"));
         let of_java = format!("{prefix}-java");
-        let attempts = CLIENTS.into_iter().zip(&topics).map(|(client, topic)| self.attempt(client, &[0, 1, 2], topic));
+        let attempts =
+            CLIENTS.into_iter().zip(&topics).map(|(client, topic)| self.attempt_through_each_broker(client, topic));
         let (ends, with_kerberos) = tokio::join!(join_all(attempts), self.create_with_kerberos(&of_java));
 
         let mut failures = Vec::from_iter(with_kerberos.err().map(|failure| format!("Java with Kerberos: {failure}")));

@@ -31,7 +31,7 @@ pub(super) const SCALERS_HOST: &str = "127.0.0.9";
 const SSL: i16 = 1;
 const SASL_PLAINTEXT: i16 = 2;
 
-/// A cluster for which `init` has run. Its folder has `ca.pem`, `client.crt` and `client.key`.
+/// A cluster on ZooKeeper. Its folder has `ca.pem`, `client.crt` and `client.key`.
 pub(super) struct SecuredBrokers<'a> {
     pub(super) cluster: TestCluster<'a>,
     pub(super) kdc: TestKdc,
@@ -94,10 +94,25 @@ impl<'a> SecuredBrokers<'a> {
         let cluster = TestCluster::start(run, describe_cluster(run, &kdc)?).await?;
         cluster.fill_topic("orders", &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], 10).await?;
         add_users(&cluster).await?;
-        cluster.init().await?;
-        // The controllers need no certificates, because `init` gives a listener with mTLS no relay.
-        issue_keytabs(&kdc, &cluster)?;
         Ok(Self { cluster, kdc })
+    }
+
+    /// Types `init`, and does what it asks for.
+    pub(super) async fn init(&self) -> Result<(), Failure> {
+        self.cluster.init().await?;
+        // The controllers need no certificates, because `init` gives a listener with mTLS no relay.
+        issue_keytabs(&self.kdc, &self.cluster)
+    }
+
+    /// The ports that the clients need on ZooKeeper: the brokers' and the KDC's.
+    pub(super) fn list_clients_ports(&self) -> Result<Vec<u16>, Failure> {
+        let mut ports = vec![self.kdc.port];
+        for listener in [SASL_LISTENER, MTLS_LISTENER, KERBEROS_LISTENER] {
+            for address in self.cluster.bootstrap_at(listener).split(',') {
+                ports.push(loopback_endpoint(address)?.port);
+            }
+        }
+        Ok(ports)
     }
 
     /// Each listener, with its protocol and a client's login there.
