@@ -91,7 +91,7 @@ fn read_answer(answer: AgentAnswer) -> Result<BrokerCensus, MissingFact> {
 impl AgentHost<'_> {
     /// Lists the clients of a broker that has the agent already. It attaches nothing, because a dry run calls it too.
     pub(crate) async fn list_clients_if_attached(&self) -> Result<BrokerCensus, MissingFact> {
-        let [jar, text] = self.encode_arguments(&AgentOrder::ListClients);
+        let [jar, text] = AgentOrder::ListClients.encode_with_jar(self.id);
         let call = shell_command!(
             "if may_have_agent; then order_agent {} {}; else echo none is attached; fi | emit agent-answer",
             jar,
