@@ -78,6 +78,7 @@ final class TakeoverSettings {
         // The controller can't load these classes, and the operator has to say that the cluster can do without.
         Stream.of("create.topic.policy.class.name", "alter.config.policy.class.name", "client.quota.callback.class")
             .filter(file::containsKey).forEach(key -> controller.setProperty("zk2kraft.accept." + key, "true"));
+        controller.setProperty("zk2kraft.accept", System.getProperty("judge.accepted"));
         nameUsers();
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty(ownPrefix + "sasl.enabled.mechanisms", "PLAIN");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::failed;
 use deployment::forwarding::FORWARDING_JAR;
-use diagnostics::{Failure, run_blocking};
+use diagnostics::{Code, Failure, run_blocking};
 use local_process::ChildProcess;
 use terminal::Shell;
 use testbed::kafka::compiler::{compile, compiler_artifact};
@@ -208,6 +208,9 @@ impl KafkaTestRunner {
         arguments.push(format!("-Djudge.refused={}", exceptions.is_some_and(|tests| tests.contains_key("*"))));
         if judged == ControllerUnderTest::Ours {
             arguments.push(format!("-Djudge.controller={}", subprocess::find_own_program()?.display()));
+            // Kafka's tests make unfit clusters on purpose, with one replica or without TLS.
+            let accepted = Code::ACCEPTABLE.map(|(code, _)| format!("{}:*", code.name()));
+            arguments.push(format!("-Djudge.accepted={}", accepted.join(",")));
             arguments.extend(conditions.properties(&self.java, &place).map_err(|error| not_run(error.to_string()))?);
         }
         arguments.extend(["-cp", &self.class_path, "judge.Main"].map(str::to_owned));
