@@ -45,7 +45,9 @@ final class ControllerProcess {
     void awaitChecks() throws IOException {
         long until = System.currentTimeMillis() + READY_MAX_MS;
         for (String said = ""; !said.contains("the checks have passed"); said = readLog()) {
-            if (said.contains("can't be served") || said.contains("CLUSTER_AUTHORIZATION_FAILED") || System.currentTimeMillis() > until) {
+            // A topic that the test is creating just now makes the controller wait for a moment.
+            boolean isUnserved = said.contains("can't be served") && !said.contains("does not know them yet");
+            if (isUnserved || said.contains("CLUSTER_AUTHORIZATION_FAILED") || System.currentTimeMillis() > until) {
                 throw new IOException("refused: " + said.lines().reduce("", (earlier, later) -> later));
             }
             try {

@@ -29,7 +29,7 @@ public final class Forwarder {
     private static final long RETRY_FOR_NANOS = TimeUnit.SECONDS.toNanos(60);
     private static final long RETRY_AFTER_MILLIS = 100;
 
-    /** One request at a time, as in Kafka's own forwarding. The thread ends when it has been idle for a minute. */
+    /** One request at a time, as in Kafka's own forwarding. The thread ends when it has been idle for a second. */
     private static final ScheduledThreadPoolExecutor WORKER =
         new ScheduledThreadPoolExecutor(1, work -> KafkaThread.daemon("zk2kraft-forwarding", work));
 
@@ -40,7 +40,7 @@ public final class Forwarder {
     private static final ThreadLocal<Integer> CURRENT_BROKER = ThreadLocal.withInitial(() -> brokerId);
 
     static void switchTo(int broker, String ids) {
-        WORKER.setKeepAliveTime(1, TimeUnit.MINUTES);
+        WORKER.setKeepAliveTime(1, TimeUnit.SECONDS);
         WORKER.allowCoreThreadTimeOut(true);
         brokerId = broker;
         controllers = Arrays.stream(ids.split(",")).filter(id -> !id.isEmpty()).map(Integer::valueOf).collect(Collectors.toSet());
