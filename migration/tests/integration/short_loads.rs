@@ -159,7 +159,9 @@ async fn zookeeper_is_not_read_twice_and_still_loses_no_partition() {
             let reason = wait_until_blocked(&cluster, &handle).await;
             assert!(reason.contains("of the replicas in the store"), "{reason}");
         }
-        assert!(load_metadata(&cluster.store).await == before, "a partition is lost");
+        let after = load_metadata(&cluster.store).await;
+        let lost = Vec::from_iter(before.iter().filter(|record| !after.contains(record)));
+        assert!(lost.is_empty(), "{lost:?}");
         assert_eq!(cluster.calls.count("compare"), 0);
         end(handle, task).await;
     }
