@@ -110,7 +110,7 @@ impl SimMutant {
         match self {
             Self::BumpInsteadOfReclaim => told(
                 "bump-instead-of-reclaim",
-                4,
+                3,
                 "after a new session the marker is only bumped; late multis of the old session pass (our first design)",
                 &["MIG-1", "MIG-3"],
             ),
@@ -122,7 +122,7 @@ impl SimMutant {
             ),
             Self::BlindRetry => told(
                 "blind-retry",
-                38,
+                57,
                 "no version is expected of the marker, and a multi whose answer was lost is sent again (Kafka: \
                  retryMigrationRequestsUntilConnected)",
                 &["MIG-3", "MIG-4", "MIG-7", "MIG-10", "MIG-11", "MIG-12"],
@@ -141,7 +141,7 @@ impl SimMutant {
             ),
             Self::ClaimUnconditional => told(
                 "claim-unconditional",
-                13,
+                57,
                 "the claim sets its nodes at whatever version they have, as a plain set-data would",
                 &["MIG-1", "MIG-3", "MIG-7", "MIG-8", "MIG-10"],
             ),
@@ -159,7 +159,7 @@ impl SimMutant {
             ),
             Self::StaleMarkerAtClaim => told(
                 "stale-marker-at-claim",
-                24,
+                81,
                 "the marker is read without a barrier and not checked by the claim (KAFKA-16171)",
                 &["MIG-1", "MIG-3", "MIG-4", "MIG-7", "MIG-10", "MIG-11"],
             ),
@@ -177,7 +177,7 @@ impl SimMutant {
             ),
             Self::EpochRefreshedWhenFenced => told(
                 "epoch-refreshed-when-fenced",
-                15,
+                16,
                 "a writer that was deposed reads the new versions and sends its multi again",
                 &["MIG-1", "MIG-8"],
             ),
@@ -198,7 +198,7 @@ impl SimMutant {
             }
             Self::MarkerFirst => told(
                 "marker-first",
-                3,
+                4,
                 "the marker names the batch's end with the first of its multis",
                 &["MIG-3", "MIG-10"],
             ),
@@ -246,13 +246,13 @@ impl SimMutant {
             ),
             Self::SyncSetsSettings => told(
                 "sync-sets-settings",
-                33,
+                24,
                 "a full sync overwrites the settings with those in the log (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
             Self::AnsweredByTheLogAlone => told(
                 "answered-by-the-log-alone",
-                3,
+                1,
                 "a client is answered before ZooKeeper has its change (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
@@ -270,7 +270,7 @@ impl SimMutant {
             ),
             Self::TopicsComeAndGoAtOnce => told(
                 "topics-come-and-go-at-once",
-                92,
+                157,
                 "a topic that a broker made and a client deleted is in neither image of a batch, and stays in ZooKeeper (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
