@@ -72,6 +72,7 @@ go_back() {
     operate "ssh broker1 'systemd-run --unit=watch sh -c \"while sleep 0.2; do cp /var/lib/kafka-controller/3000/rollback.json /root; done\"'"
     answer rollback 'rollback --yes'
     save rolled-back/rollback.json operate "ssh broker1 'systemctl stop watch; cat rollback.json'"
+    save rolled-back/record.json operate "ssh broker1 'zcat /var/lib/zk2kraft-record/*.json.gz'"
 }
 
 go_half_way() {

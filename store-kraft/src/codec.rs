@@ -48,16 +48,27 @@ pub(crate) enum ValueKind {
     PeerRequest = 10,
     /// The answer to a request.
     PeerAnswer = 11,
+    /// A piece of the map.
+    MapPart = 12,
+    /// Version 2 of [`Self::Sidecar`], which is stored under that kind's number: version 1, and then the end of the map's file.
+    SidecarWithMap = 255,
 }
 
-/// The current layout version of every kind. For messages between controllers it never changes, because both sides have
-/// already agreed on a version.
-const VERSION: u8 = 1;
+impl ValueKind {
+    /// The format, the kind and the version of the layout. For messages between controllers the version never changes,
+    /// because both sides have already agreed on one.
+    pub(crate) const fn header(self) -> [u8; 3] {
+        match self {
+            Self::SidecarWithMap => [FORMAT, Self::Sidecar as u8, 2],
+            _ => [FORMAT, self as u8, 1],
+        }
+    }
+}
 
 /// Why bytes can't be decoded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
-    #[error("it is not of format {FORMAT}, kind {expected:?}, version {VERSION}, but starts with {found:02x?}")]
+    #[error("it is not of format {FORMAT} and kind {expected:?} in a known version, but starts with {found:02x?}")]
     Header { expected: ValueKind, found: Vec<u8> },
     #[error(transparent)]
     Newer(UnreadableData),
@@ -102,7 +113,7 @@ fn config<const LIMIT: usize>() -> impl bincode::config::Config {
 
 /// Encodes a value.
 pub(crate) fn encode<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, CodecError> {
-    let mut bytes = vec![FORMAT, kind as u8, VERSION];
+    let mut bytes = kind.header().to_vec();
     let mut writer = VecWriter(&mut bytes);
     bincode::serde::encode_into_writer(value, &mut writer, config::<BYTES_MAX>())?;
     match bytes.len() {
@@ -125,7 +136,7 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Resu
     if bytes.len() > BYTES_MAX {
         return Err(CodecError::TooLarge(bytes.len()));
     }
-    let Some(body) = bytes.strip_prefix(&[FORMAT, kind as u8, VERSION]) else {
+    let Some(body) = bytes.strip_prefix(&kind.header()) else {
         return Err(explain_header(kind, bytes));
     };
     // bincode allocates the announced length of a string, up to its limit, before it finds that the bytes are missing.
@@ -143,10 +154,11 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Resu
 }
 
 fn explain_header(kind: ValueKind, bytes: &[u8]) -> CodecError {
+    let [_, known_kind, known_version] = kind.header();
     if let [format, found_kind, version, ..] = *bytes
-        && found_kind == kind as u8
+        && found_kind == known_kind
     {
-        for (known, found) in [(FORMAT, format), (VERSION, version)] {
+        for (known, found) in [(FORMAT, format), (known_version, version)] {
             if let Err(newer @ UnreadableData::Newer { .. }) = FormatVersion(known.into()).check(found.into()) {
                 return CodecError::Newer(newer);
             }

@@ -57,6 +57,7 @@ use crate::sidecar::Sidecar;
 use crate::supervision::{SupervisedTask, TaskSupervisor};
 use crate::watermark::WatermarkCommitter;
 
+mod map;
 mod serve;
 
 /// Kafka's metadata log: a Raft log underneath, and a Kafka log directory on top.
@@ -464,22 +465,6 @@ impl KraftLog {
         self.membership_changer()?.order(order).await
     }
 
-    /// The record of what leaders have granted to operators, such as the permit to restart a broker. It is replicated
-    /// in the same way as the standing order, but is a separate value, because the two change independently.
-    #[doc(hidden)]
-    pub fn ledger(&self) -> Option<StandingOrder> {
-        self.members.borrow().ledger().cloned()
-    }
-
-    /// Replaces the ledger. Once this returns, this leader and every later one see the change.
-    ///
-    /// # Errors
-    /// As [`Self::remove_voter`].
-    #[doc(hidden)]
-    pub async fn set_ledger(&self, ledger: StandingOrder) -> Result<()> {
-        self.membership_changer()?.set_ledger(ledger).await
-    }
-
     /// Waits for at most `within` until the members in `of` have everything in this leader's Raft log. Returns all
     /// members that have it by then, including this one.
     #[doc(hidden)]
@@ -498,13 +483,20 @@ impl KraftLog {
         list_up_to_date(&metrics.borrow_watched())
     }
 
-    fn membership_changer(&self) -> Result<MembershipChanger<'_>> {
+    /// Checks that this member is the active leader, or leads a sealed log.
+    fn check_leads(&self) -> Result<()> {
         let own = self.options.node_id;
         let LeaderAndEpoch { leader, active, .. } = *self.leadership.borrow();
         let leads_sealed_log = leader == Some(own) && self.is_sealed();
         if !active && !leads_sealed_log {
             return Err(not_leader(leader.filter(|leader| *leader != own)));
         }
+        Ok(())
+    }
+
+    fn membership_changer(&self) -> Result<MembershipChanger<'_>> {
+        self.check_leads()?;
+        let own = self.options.node_id;
         let configured = self.options.peers.as_ref().and_then(|peers| peers.voters.get(&own).cloned());
         let listens_at = self.listens_at().map(|at| at.to_string());
         Ok(MembershipChanger {

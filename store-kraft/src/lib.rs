@@ -46,6 +46,7 @@
 // - `peer`: communication between controllers.
 // - `quorum`: openraft's types, group commit, and the state machine that derives the Kafka log from Raft's.
 // - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
+// - `map`: entries and the ledger, which are replicated beside the Kafka log.
 // - `cache`: the image in sled, never the only copy.
 // - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
 // - `codec`: the only module that uses bincode.
@@ -62,6 +63,7 @@ pub mod fuzzing;
 mod health;
 mod kraft_log;
 mod kraft_store;
+mod map;
 mod open;
 mod options;
 mod own_threads;
@@ -80,6 +82,7 @@ mod watermark;
 pub use format::DirectoryIdentity;
 pub use kraft_log::{KraftLog, RecoveryReport};
 pub use kraft_store::KraftStore;
+pub use map::{MapChange, MapEntry, MapLimits, MapWriteOutcome, QuorumMap};
 #[cfg(feature = "tls")]
 pub use options::PeerTls;
 pub use options::{

@@ -30,6 +30,7 @@ use crate::error::unavailable;
 use crate::format;
 use crate::health::LogHealth;
 use crate::kraft_log::{KraftLog, ShutdownHandles};
+use crate::map::file::PersistentMap;
 use crate::options::{KraftLogOptions, PeerOptions, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use crate::peer::announcer::{AnnouncementSource, OwnAnnouncement, announce};
 use crate::peer::dialer::PeerDialer;
@@ -103,6 +104,7 @@ pub(crate) struct RecoveredDirectory {
     pub(crate) sidecar: Sidecar,
     log: SegmentWriter,
     pub(crate) images: SidecarImages,
+    pub(crate) map: PersistentMap,
     pub(crate) cache: Option<Arc<ImageCache>>,
     pub(crate) recovery: RecoveryReport,
 }
@@ -212,6 +214,8 @@ pub(crate) fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) ->
     check_reaches_applied(&layout, &sidecar, &raft_log)?;
     check_vote(&layout, &raft_log, options.peers.is_some())?;
     check_no_foreign_leader(&layout, &raft_log)?;
+    let map = PersistentMap::read(&layout.raft(), sidecar.map)?;
+    map.remove_obsolete_files(disk, &layout.raft())?;
     let known_state =
         KnownLogState { end: Offset(sidecar.end_offset), epochs: &epochs, restarted_at: Offset(sidecar.restarted_at) };
     let (log, cut) = SegmentWriter::open(disk, &layout.partition(), segment_bytes, known_state)?;
@@ -250,7 +254,7 @@ pub(crate) fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) ->
             new_id
         }
     };
-    Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery })
+    Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, map, cache, recovery })
 }
 
 /// Checks that `partition.metadata` names the metadata topic, and writes the file if it is missing. Kafka refuses the
@@ -510,7 +514,8 @@ async fn start(
     listener: Option<(TcpListener, TransportSecurity)>,
     recovered: RecoveredDirectory,
 ) -> Result<StartedLog> {
-    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = recovered;
+    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, map, cache, recovery } =
+        recovered;
     let own = raft_id(options.node_id);
     let health = LogHealth::new();
     let segments = log.segments();
@@ -542,7 +547,7 @@ async fn start(
     let raft_log = raft_log.with_purge_limit(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
     let watermark = watch::Sender::new(None);
-    let state = StateMachine::new(sidecar, log, images, raft_log.table());
+    let state = StateMachine::new(sidecar, log, images, map, raft_log.table());
     let view = watch::Sender::new(AppliedView::default());
     let view_receiver = view.subscribe();
 

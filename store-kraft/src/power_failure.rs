@@ -15,9 +15,9 @@ use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::store::TransactionPart;
 
-use crate::KraftLog;
 use crate::format::format;
 use crate::full_disk::{NODE, config, options};
+use crate::{KraftLog, MapChange, MapLimits};
 
 /// Files by number and names by path, each as written and as synced.
 #[derive(Default)]
@@ -110,7 +110,8 @@ fn make<'a>(of: &Path, target: &Path, files: impl Iterator<Item = (&'a PathBuf, 
 /// An election that never ends must fail the test instead of blocking it.
 const OPEN_MAX: Duration = Duration::from_secs(30);
 
-/// Appends, and returns the first offset of each append with the number of disk operations before it was acknowledged.
+/// Appends and writes the map in turn. Returns the first offset of each append, with the number of disk operations before
+/// both were acknowledged.
 async fn append_all(disk: FileSystem, journal: &DiskJournal, dir: &Path) -> Vec<(i64, usize)> {
     let log = KraftLog::open_on(disk, options(dir)).await.unwrap();
     let epoch = log.extent().epochs.last().unwrap().0;
@@ -124,6 +125,8 @@ async fn append_all(disk: FileSystem, journal: &DiskJournal, dir: &Path) -> Vec<
             records: vec![config(expected.0)],
         };
         log.append(append).await.unwrap();
+        let change = MapChange::new(expected.0.to_string(), None, vec![7; 100]);
+        log.write_map(vec![change], MapLimits { entries_max: 100, bytes_max: 1 << 20 }).await.unwrap();
         acknowledged.push((expected.0, journal.count()));
     }
     log.shutdown().await.unwrap();
@@ -186,6 +189,8 @@ async fn what_was_acknowledged_is_there_when_only_what_was_synced_is() {
         for (offset, count) in &acknowledged {
             let there = log.image().config(&ConfigResource::topic(format!("topic-{offset}"))).is_some();
             assert!(there || *count > moment, "after {said}: offset {offset} was acknowledged");
+            let is_in_map = log.applied_map().get(&offset.to_string()).is_some();
+            assert!(is_in_map || *count > moment, "after {said}: the entry {offset} was acknowledged");
         }
         assert!(log.extent().end_offset > Offset(0));
         log.shutdown().await.unwrap();

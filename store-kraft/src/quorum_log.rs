@@ -15,13 +15,16 @@ use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::ObservedLog;
 use tokio::sync::watch;
 
-use crate::{CommitCounter, KraftLog, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask};
+use crate::{
+    CommitCounter, KraftLog, MapChange, MapLimits, MapWriteOutcome, QuorumMap, QuorumSeal, QuorumStatus, StandingOrder,
+    SupervisedTask,
+};
 
 /// The task of [`QuorumLog::attend_boxed`].
 #[doc(hidden)]
 pub type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// A metadata log, and what its quorum agrees on besides the records: members, seal, standing order and watermark.
+/// A metadata log, and what its quorum agrees on besides the records: members, seal, standing order, map and watermark.
 ///
 /// [`KraftLog`] is the real one, and its methods of the same names state the contract. A simulator has its own.
 #[async_trait]
@@ -66,10 +69,19 @@ pub trait QuorumLog: ObservedLog + QuorumMembership {
     async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()>;
 
     /// See [`KraftLog::ledger`].
-    fn ledger(&self) -> Option<StandingOrder>;
+    fn ledger(&self) -> Option<Vec<u8>>;
 
     /// See [`KraftLog::set_ledger`].
-    async fn set_ledger(&self, ledger: StandingOrder) -> Result<()>;
+    async fn set_ledger(&self, ledger: Vec<u8>) -> Result<()>;
+
+    /// See [`KraftLog::read_map`].
+    async fn read_map(&self) -> Result<QuorumMap>;
+
+    /// See [`KraftLog::write_map`].
+    async fn write_map(&self, changes: Vec<MapChange>, limits: MapLimits) -> Result<MapWriteOutcome>;
+
+    /// The value of an entry of [`KraftLog::applied_map`], which holds the record of the migration. Every member answers.
+    fn read_record_entry(&self, key: &str) -> Option<Vec<u8>>;
 
     /// See [`KraftLog::zookeeper_watermark`].
     fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>>;
@@ -154,12 +166,24 @@ impl QuorumLog for KraftLog {
         Self::set_standing_order(self, order).await
     }
 
-    fn ledger(&self) -> Option<StandingOrder> {
+    fn ledger(&self) -> Option<Vec<u8>> {
         Self::ledger(self)
     }
 
-    async fn set_ledger(&self, ledger: StandingOrder) -> Result<()> {
+    async fn set_ledger(&self, ledger: Vec<u8>) -> Result<()> {
         Self::set_ledger(self, ledger).await
+    }
+
+    async fn read_map(&self) -> Result<QuorumMap> {
+        Self::read_map(self).await
+    }
+
+    async fn write_map(&self, changes: Vec<MapChange>, limits: MapLimits) -> Result<MapWriteOutcome> {
+        Self::write_map(self, changes, limits).await
+    }
+
+    fn read_record_entry(&self, key: &str) -> Option<Vec<u8>> {
+        self.applied_map().get(key).map(|entry| entry.value().to_vec())
     }
 
     fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {

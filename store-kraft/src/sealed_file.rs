@@ -26,26 +26,45 @@ pub(crate) fn write<T: Serialize>(
     kind: ValueKind,
     value: &T,
 ) -> Result<(), ChecksummedFileError> {
+    Ok(disk.replace(path, &seal(kind, value)?)?)
+}
+
+/// Encodes a value, with its checksum in front.
+pub(crate) fn seal<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, ChecksummedFileError> {
     let value = codec::encode(kind, value).map_err(|source| ChecksummedFileError::Encode { kind, source })?;
     let mut bytes = crc32c::crc32c(&value).to_be_bytes().to_vec();
     bytes.extend(value);
-    Ok(disk.replace(path, &bytes)?)
+    Ok(bytes)
+}
+
+/// The encoded value in what [`seal`] has returned, or what is wrong with it.
+pub(crate) fn verify(sealed: &[u8]) -> Result<&[u8], String> {
+    let (stored, value) = sealed.split_first_chunk::<4>().ok_or_else(|| "it is cut off".to_owned())?;
+    let stored = u32::from_be_bytes(*stored);
+    let computed = crc32c::crc32c(value);
+    if stored != computed {
+        return Err(format!("the checksum is {computed:08x}, but {stored:08x} is stored"));
+    }
+    Ok(value)
 }
 
 /// The value in the file, or `None` if there is no file.
 pub(crate) fn read<T: DeserializeOwned>(path: &Path, kind: ValueKind) -> Result<Option<T>, LogError> {
+    read_with(path, |value| codec::decode(kind, value))
+}
+
+/// As [`read`], for a value that has several versions.
+pub(crate) fn read_with<T>(
+    path: &Path,
+    decode: impl FnOnce(&[u8]) -> Result<T, CodecError>,
+) -> Result<Option<T>, LogError> {
     let bytes = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         other => other.context("read", path)?,
     };
     let damage = |reason: String| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
-    let (stored, value) = bytes.split_first_chunk::<4>().ok_or_else(|| damage("it is cut off".to_owned()))?;
-    let stored = u32::from_be_bytes(*stored);
-    let computed = crc32c::crc32c(value);
-    if stored != computed {
-        return Err(damage(format!("the checksum is {computed:08x}, but {stored:08x} is stored")).into());
-    }
-    codec::decode(kind, value).map(Some).map_err(|error| error.at(path, 0, "its content"))
+    let value = verify(&bytes).map_err(damage)?;
+    decode(value).map(Some).map_err(|error| error.at(path, 0, "its content"))
 }
 
 #[cfg(test)]

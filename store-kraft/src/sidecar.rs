@@ -19,7 +19,8 @@ use kafka_log::epochs::EpochCheckpoint;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use serde::{Deserialize, Serialize};
 
-use crate::codec::ValueKind;
+use crate::codec::{self, ValueKind};
+use crate::map::file::MapFileEnd;
 use crate::quorum::proposal::StoredPosition;
 use crate::raftlog::{StoredLastMembership, StoredLogId};
 use crate::sealed_file::{self, ChecksummedFileError};
@@ -48,6 +49,9 @@ pub(crate) struct Sidecar {
     pub(crate) hold: Option<i64>,
     /// The furthest position that ZooKeeper has confirmed, as of `applied`.
     pub(crate) watermark: Option<StoredWatermark>,
+    /// The end of the map's file. A sidecar without one is written in version 1, which release 0.1.0 reads.
+    #[serde(skip)]
+    pub(crate) map: Option<MapFileEnd>,
 }
 
 /// An open transaction. Its records are only in Raft's log.
@@ -97,12 +101,22 @@ impl Sidecar {
 
     /// Reads the sidecar; `None` if none was ever written.
     pub(crate) fn read(raft_dir: &Path) -> Result<Option<Self>, LogError> {
-        sealed_file::read(&Self::path(raft_dir), ValueKind::Sidecar)
+        sealed_file::read_with(&Self::path(raft_dir), |bytes| {
+            if bytes.starts_with(&ValueKind::Sidecar.header()) {
+                return codec::decode::<Self>(ValueKind::Sidecar, bytes);
+            }
+            let (sidecar, map) = codec::decode::<(Self, MapFileEnd)>(ValueKind::SidecarWithMap, bytes)?;
+            Ok(Self { map: Some(map), ..sidecar })
+        })
     }
 
-    /// Writes the sidecar durably. The Kafka log must be synced up to `end_offset`.
+    /// Writes the sidecar durably. The Kafka log must be synced up to `end_offset`, and the map's file up to `map`.
     pub(crate) fn write(&self, disk: &FileSystem, raft_dir: &Path) -> Result<(), ChecksummedFileError> {
-        sealed_file::write(disk, &Self::path(raft_dir), ValueKind::Sidecar, self)
+        let path = Self::path(raft_dir);
+        match self.map {
+            None => sealed_file::write(disk, &path, ValueKind::Sidecar, self),
+            Some(map) => sealed_file::write(disk, &path, ValueKind::SidecarWithMap, &(self, map)),
+        }
     }
 
     /// The epochs of the Kafka log.
@@ -118,7 +132,6 @@ impl Sidecar {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec;
 
     #[test]
     fn the_bytes_stay_what_they_are() {
@@ -143,6 +156,7 @@ mod tests {
             snapshot: Some(StoredSnapshot { base }),
             hold: Some(38),
             watermark: Some(StoredWatermark { epoch: 5, end_offset: 39 }),
+            map: None,
         };
         let golden = [
             1, 4, 1, // format, kind, version
@@ -156,5 +170,14 @@ mod tests {
         ];
         assert_eq!(codec::encode(ValueKind::Sidecar, &sidecar).unwrap(), golden);
         assert_eq!(codec::decode::<Sidecar>(ValueKind::Sidecar, &golden).unwrap(), sidecar);
+
+        let dir = tempfile::tempdir().unwrap();
+        let with_map = Sidecar { map: Some(MapFileEnd { generation: 2, length: 70 }), ..sidecar.clone() };
+        let version_2 = [&[1, 4, 2][..], &golden[3..], &[2, 70][..]].concat();
+        for (sidecar, expected) in [(sidecar, golden.to_vec()), (with_map, version_2)] {
+            sidecar.write(&FileSystem::default(), dir.path()).unwrap();
+            assert_eq!(std::fs::read(Sidecar::path(dir.path())).unwrap()[4..], expected[..]);
+            assert_eq!(Sidecar::read(dir.path()).unwrap(), Some(sidecar));
+        }
     }
 }

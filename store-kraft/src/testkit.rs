@@ -17,7 +17,7 @@ use crate::open::recover_directory;
 use crate::peer::roster::PeerRoster;
 use crate::quorum::members::QuorumMembers;
 use crate::quorum::types::{RaftPayload, StoredMembership};
-use crate::{KraftLogOptions, QuorumSeal, RecoveryReport, StandingOrder, sealed_file};
+use crate::{KraftLogOptions, QuorumMap, QuorumSeal, RecoveryReport, StandingOrder, sealed_file};
 
 /// What a directory holds.
 #[derive(Debug)]
@@ -26,6 +26,8 @@ pub struct StoppedLog {
     pub term: u64,
     /// The image at the position of the sidecar.
     pub image: MetadataImage,
+    /// The map, with the record and the permits, at the same position.
+    pub map: QuorumMap,
     /// How many entries of Raft's log follow that position.
     pub unapplied_entries: usize,
     /// The memberships in Raft's log, oldest first, after that of the sidecar if its entry is purged.
@@ -47,7 +49,7 @@ pub struct StoredQuorum {
     pub seal: Option<QuorumSeal>,
     /// The order for every leader.
     pub order: Option<StandingOrder>,
-    /// The record of the permits.
+    /// The permits, as release 0.1.0 stored them.
     pub ledger: Option<StandingOrder>,
 }
 
@@ -95,6 +97,7 @@ pub fn open_stopped_log(data_dir: &Path) -> Result<StoppedLog> {
     Ok(StoppedLog {
         term,
         image: found.images.end,
+        map: found.map.current,
         unapplied_entries: entries.iter().filter(|entry| Some(entry.log_id.index) > applied).count(),
         memberships,
         known_peers: peers.into_iter().flatten().map(|(id, _)| NodeId(id)).collect(),

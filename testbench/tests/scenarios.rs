@@ -28,13 +28,15 @@ const FROM_OLDER_RELEASES: [(&str, &[&str]); 2] = [
 
 /// Neighbours in the catalog of `interop rollout` share their clusters, so they run in groups. Each has a name and its
 /// first case, and ends where the next begins. So a new case changes only the group that it joins.
-const ROLLOUT_GROUPS: [(&str, &str); 6] = [
+const ROLLOUT_GROUPS: [(&str, &str); 8] = [
     ("first-contact", "required-zookeeper"),
     ("lost-machines", "stopped-controller"),
     ("changed-files", "broken-old-launch"),
     ("endings", "both-directions"),
     ("agent-and-logins", "lost-agent"),
     ("to-the-end", "changed-listener"),
+    ("second-net", "second-net"),
+    ("two-weeks", "two-weeks"),
 ];
 
 fn main() -> Result<ExitCode, Failed> {

@@ -54,8 +54,7 @@ async fn go_half_way(cluster: &CalmCluster<'_>) {
 async fn assert_status(name: &str, cluster: &CalmCluster<'_>) {
     let rollout = cluster.begin(choose_options());
     let survey = rollout.survey().await;
-    let clients = rollout.inquire_about_clients(&survey).await;
-    let ending = survey.require_controller().and(clients).map(|()| String::new());
+    let ending = rollout.watch(&survey).await.result.map(|()| String::new());
     assert_screen(name, [rollout.describe(&survey), cluster.take_screen()].concat(), ending);
 }
 

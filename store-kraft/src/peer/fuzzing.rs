@@ -5,9 +5,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::frame::{self, MESSAGE_BYTES_MAX};
+use super::incoming_snapshot::add_map_part;
 use super::message::{HandshakeRequest, HandshakeResponse, PeerRequest, PeerResponse, append_request};
 use super::validation::RequestCheck;
 use crate::codec::{self, ValueKind};
+use crate::map::QuorumMap;
 
 /// Reads the frames of a connection until one is refused.
 pub async fn read_peer_frames(mut stream: &[u8]) {
@@ -33,6 +35,7 @@ pub fn read_peer_message(message: &[u8]) {
             _ = check.check_vote_request(&request.into())
         }
         Some(PeerRequest::Snapshot(chunk)) => _ = check.check_leader(chunk.vote, chunk.meta.last),
+        Some(PeerRequest::MapChunk(chunk)) => _ = add_map_part(QuorumMap::default(), &chunk.data),
         Some(PeerRequest::Transfer { vote, last, .. }) => _ = check.check_leader(vote, last),
         Some(PeerRequest::Announce(announced)) => drop((announced.announcement(), announced.taken())),
         None => {}

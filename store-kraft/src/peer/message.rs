@@ -19,6 +19,7 @@ use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteReques
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{ByteBlob, CodecError};
+use crate::map::QuorumMap;
 use crate::quorum::proposal::StoredPosition;
 use crate::quorum::storage::{RaftSnapshot, SnapshotFile};
 use crate::quorum::types::{RaftTypes, SnapshotMeta};
@@ -26,7 +27,10 @@ use crate::raftlog::{StoredLastMembership, StoredLogId, StoredVote, decode_entry
 use crate::watermark::StoredWatermark;
 
 /// The versions that this program supports for the messages after the first two: the lowest and the highest, inclusive.
-pub(super) const VERSIONS: ProtocolRange = ProtocolRange { lowest: 1, highest: 1 };
+pub(super) const VERSIONS: ProtocolRange = ProtocolRange { lowest: 1, highest: MAP_VERSION };
+
+/// The first version with the map: its entries in Raft's log, and [`PeerRequest::MapChunk`].
+pub(super) const MAP_VERSION: u16 = 2;
 
 /// A range of versions, both ends inclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +97,9 @@ pub(crate) enum PeerRequest {
         to: u64,
         last: Option<StoredLogId>,
     },
+    /// One part of a snapshot's map. These come before the chunks of its file, whose offsets go on from theirs, so a
+    /// member can't get the file without the map.
+    MapChunk(SnapshotChunk),
 }
 
 /// The answer, of the same kind as the request.
@@ -129,12 +136,12 @@ pub(crate) struct StoredVoteRequest {
     transfer_from: Option<StoredVote>,
 }
 
-/// A piece of a snapshot's file.
+/// A piece of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotChunk {
     pub(super) vote: StoredVote,
     pub(super) meta: StoredSnapshotMeta,
-    /// The position of `data` in the file, in bytes.
+    /// The position of `data` in the transfer, in bytes.
     pub(super) offset: u64,
     pub(super) data: ByteBlob,
     pub(super) is_last: bool,
@@ -159,10 +166,10 @@ impl StoredSnapshotMeta {
         }
     }
 
-    pub(super) fn with_file(self, file: tokio::fs::File) -> RaftSnapshot {
+    pub(super) fn with_content(self, map: QuorumMap, file: tokio::fs::File) -> RaftSnapshot {
         let Self { last, membership, position, watermark } = self;
         let meta = SnapshotMeta { last_log_id: last.map(Into::into), last_membership: membership.into() };
-        RaftSnapshot { meta, snapshot: SnapshotFile { position, watermark, file } }
+        RaftSnapshot { meta, snapshot: SnapshotFile { position, watermark, map, file } }
     }
 }
 
@@ -327,7 +334,7 @@ mod tests {
 
     fn introduction() -> PeerIntroduction {
         PeerIntroduction {
-            versions: VERSIONS,
+            versions: ProtocolRange { lowest: 1, highest: 1 },
             cluster_id: "c".into(),
             node_id: 3000,
             directory_id: Some([7; 16]),

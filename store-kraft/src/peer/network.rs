@@ -15,7 +15,7 @@ use tokio::io::AsyncReadExt as _;
 use super::dialer::PeerDialer;
 use super::link::PeerError;
 use super::message::{AppendAnswer, PeerRequest, PeerResponse, SnapshotChunk, StoredSnapshotMeta};
-use crate::codec::ByteBlob;
+use crate::codec::{self, ByteBlob, ValueKind};
 use crate::health::LogHealth;
 use crate::quorum::storage::{RaftSnapshot, SnapshotFile};
 use crate::quorum::types::{MemberAddress, RaftNodeId, RaftTypes, RaftVote, node_id};
@@ -93,11 +93,20 @@ impl PeerClient {
         }
     }
 
-    /// Sends the file from its start. Returns the vote of the member once it has installed the snapshot.
+    /// Sends the map, and then the file from its start. Returns the vote of the member once it has installed the snapshot.
     async fn send_snapshot(&self, vote: RaftVote, snapshot: RaftSnapshot) -> Result<RaftVote, PeerError> {
         let meta = StoredSnapshotMeta::of(&snapshot);
-        let mut file = snapshot.snapshot.file;
+        let SnapshotFile { map, mut file, .. } = snapshot.snapshot;
         let mut offset = 0;
+        for part in map.list_parts(0) {
+            let data = ByteBlob(codec::encode(ValueKind::MapPart, &part)?.into());
+            let length = data.0.len() as u64;
+            let chunk = SnapshotChunk { vote: (&vote).into(), meta: meta.clone(), offset, data, is_last: false };
+            match self.call(&PeerRequest::MapChunk(chunk), CHUNK_EXCHANGE_MAX).await? {
+                PeerResponse::Done => offset += length,
+                other => return Err(self.describe_mismatch(other)),
+            }
+        }
         loop {
             let mut data = Vec::new();
             let length =

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::message::{HandshakeRequest, PeerAnnouncement, PeerIntroduction, VERSIONS};
+use super::message::{HandshakeRequest, MAP_VERSION, PeerAnnouncement, PeerIntroduction, VERSIONS};
 use super::refusal::PeerRefusal;
 use crate::codec::ValueKind;
 use crate::quorum::types::MemberAddress;
@@ -80,6 +80,8 @@ struct RosterState {
     /// handshake.
     unsaved: BTreeSet<NodeId>,
     contacts: BTreeMap<NodeId, PeerContact>,
+    /// The highest version of the messages that each controller supported at its last handshake with this process.
+    versions: BTreeMap<NodeId, u16>,
     /// The number of open connections that each process made to this one.
     connections: BTreeMap<(NodeId, u64), usize>,
 }
@@ -189,6 +191,11 @@ impl PeerRoster {
             .get(&id)
             .and_then(|member| member.directory_id)
             .or_else(|| state.first_directories.get(&id).copied())
+    }
+
+    /// Whether this controller ran a build without the map when it was last heard from.
+    pub(crate) fn lacks_map(&self, id: NodeId) -> bool {
+        self.state().versions.get(&id).is_some_and(|highest| *highest < MAP_VERSION)
     }
 
     /// The other members.
@@ -305,6 +312,7 @@ impl PeerRoster {
         }
 
         self.update_contact(&mut state, id, other.incarnation, now);
+        state.versions.insert(id, other.versions.highest);
         match (known, directory) {
             (None, Some(found)) => {
                 state.first_directories.insert(id, found);
@@ -489,8 +497,8 @@ mod tests {
             ("with another directory", |hello| hello.from.directory_id = Some([9; 16]), Some("data directory")),
             (
                 "too new",
-                |hello| hello.from.versions = ProtocolRange { lowest: 2, highest: 9 },
-                Some("the other one 2 to 9"),
+                |hello| hello.from.versions = ProtocolRange { lowest: 3, highest: 9 },
+                Some("the other one 3 to 9"),
             ),
         ];
         for (name, change, refused) in cases {
@@ -501,6 +509,19 @@ mod tests {
                 None => assert_eq!(judged, Ok(()), "{name}"),
                 Some(part) => assert!(judged.as_ref().is_err_and(|reason| reason.contains(part)), "{name}: {judged:?}"),
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_last_handshake_says_whether_a_controller_lacks_the_map() {
+        let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
+        assert!(!one.lacks_map(NodeId(2)), "it was never heard from");
+        for (highest, lacks_map) in [(1, true), (2, false), (1, true), (9, false)] {
+            let found = PeerIntroduction { versions: ProtocolRange { lowest: 1, highest }, ..two.introduction() };
+            one.check_responder(NodeId(2), &found).await.unwrap();
+            assert_eq!(one.lacks_map(NodeId(2)), lacks_map, "{highest}");
         }
     }
 

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use super::announcer::AnnouncementSource;
 use super::dialer::PeerDialer;
 use super::frame::{self, HELLO_BYTES_MAX, MESSAGE_BYTES_MAX};
-use super::incoming_snapshot::IncomingSnapshot;
+use super::incoming_snapshot::{ChunkContent, IncomingSnapshot};
 use super::link::BoxedStream;
 use super::message::{
     HandshakeRequest, HandshakeResponse, PeerIntroduction, PeerRequest, PeerResponse, SnapshotChunk, append_request,
@@ -210,7 +210,12 @@ impl PeerServer {
             }
             PeerRequest::Snapshot(chunk) => {
                 check.check_leader(chunk.vote, chunk.meta.last)?;
-                respond(self.receive_chunk(chunk, check.own_term).await)
+                respond(self.receive_chunk(chunk, ChunkContent::File, check.own_term).await)
+            }
+            PeerRequest::MapChunk(chunk) => {
+                check.check_leader(chunk.vote, chunk.meta.last)?;
+                let chunk = SnapshotChunk { is_last: false, ..chunk };
+                respond(self.receive_chunk(chunk, ChunkContent::Map, check.own_term).await)
             }
             PeerRequest::Announce(announced) => {
                 self.announcing.adopt_from_leader(id, &announced);
@@ -221,13 +226,18 @@ impl PeerServer {
         Ok(response)
     }
 
-    async fn receive_chunk(&self, chunk: SnapshotChunk, own_term: u64) -> io::Result<PeerResponse> {
+    async fn receive_chunk(
+        &self,
+        chunk: SnapshotChunk,
+        content: ChunkContent,
+        own_term: u64,
+    ) -> io::Result<PeerResponse> {
         let vote = RaftVote::from(chunk.vote);
         // Otherwise a deposed leader could keep replacing the transfer of its successor.
         if vote.leader_id.term < own_term {
             return Err(io::Error::other(format!("this controller is in the later epoch {own_term}")));
         }
-        let Some(snapshot) = self.snapshot.add(chunk, &self.announcing.machine).await? else {
+        let Some(snapshot) = self.snapshot.add(chunk, content, &self.announcing.machine).await? else {
             return Ok(PeerResponse::Done);
         };
         let installed = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;

@@ -26,8 +26,11 @@ use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::AppendRequest;
 use metadata_core::record::{LeaderChangeMessage, LeaderChangeVoter, VersionedRecord};
 
+use super::members::QuorumMembers;
 use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
-use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership};
+use super::types::{LogId, QuorumSeal, RaftEntry, RaftPayload, StoredMembership};
+use crate::map::file::PersistentMap;
+use crate::map::{MapProposal, QuorumMap};
 use crate::raftlog::{EntryError, RaftLogTable, StoredLogId};
 use crate::sidecar::{PendingTransaction, Sidecar, SnapshotSource, StoredSnapshot};
 
@@ -77,6 +80,7 @@ pub(crate) struct StateMachine {
     /// The offset (inclusive) from which the log is kept for a store that lags behind.
     pub(crate) hold: Option<Offset>,
     pub(crate) watermark: Option<ZkWatermark>,
+    pub(crate) map: PersistentMap,
 }
 
 /// The state that a snapshot is taken of.
@@ -96,11 +100,12 @@ pub(crate) struct SidecarImages {
 }
 
 impl StateMachine {
-    /// The state that `sidecar` describes, with its log and images.
+    /// The state that `sidecar` describes, with its log, images and map.
     pub(crate) fn new(
         sidecar: Sidecar,
         log: SegmentWriter,
         images: SidecarImages,
+        map: PersistentMap,
         raft_log: Arc<RaftLogTable>,
     ) -> Self {
         Self {
@@ -115,6 +120,7 @@ impl StateMachine {
             snapshot: sidecar.snapshot,
             hold: sidecar.hold.map(Offset),
             watermark: sidecar.watermark.map(Into::into),
+            map,
         }
     }
 
@@ -134,7 +140,7 @@ impl StateMachine {
         self.started
     }
 
-    /// Describes the current content of the Kafka log's files. The log must be synced before this is written.
+    /// Describes the current content of the Kafka log's files. The log must be synced and the map saved first.
     pub(crate) fn sidecar(&self) -> Sidecar {
         Sidecar {
             applied: self.applied.map(Into::into),
@@ -146,6 +152,7 @@ impl StateMachine {
             snapshot: self.snapshot.clone(),
             hold: self.hold.map(|hold| hold.0),
             watermark: self.watermark.map(Into::into),
+            map: self.map.end(),
         }
     }
 
@@ -175,7 +182,8 @@ impl StateMachine {
 
     /// Replaces everything by the state of a received snapshot. The log still has its old files: write the sidecar,
     /// then call [`SegmentWriter::remove_replaced`].
-    pub(crate) fn install(&mut self, snapshot: StoredSnapshot, image: MetadataImage) {
+    pub(crate) fn install(&mut self, snapshot: StoredSnapshot, image: MetadataImage, map: QuorumMap) {
+        self.map.replace(map);
         self.log.restart_at(image.position());
         self.restarted_at = image.position().end_offset;
         self.applied = snapshot.base.applied.map(Into::into);
@@ -219,9 +227,21 @@ impl StateMachine {
                 ZkWatermark::from(*watermark).raise(&mut self.watermark);
                 ApplyOutcome::Nothing
             }
+            RaftPayload::Normal(RaftProposal::Map(proposal)) => self.write_map(entry.log_id.index, proposal),
         };
         self.applied = Some(entry.log_id);
         Ok(answer)
+    }
+
+    /// The leader checks the seal too, but a write may be on its way while the log is sealed.
+    fn write_map(&mut self, index: u64, proposal: &MapProposal) -> ApplyOutcome {
+        if QuorumMembers::from(self.membership.membership()).seal().is_some_and(QuorumSeal::is_final) {
+            return ApplyOutcome::Ended;
+        }
+        match self.map.current.apply(index, proposal) {
+            Some(outcome) => ApplyOutcome::Map(outcome),
+            None => ApplyOutcome::Nothing,
+        }
     }
 
     /// Writes Kafka's LeaderChange batch, the first one of the epoch.

@@ -26,8 +26,8 @@ use crate::peer::message::PeerRequest;
 const REACH_WITHIN: Duration = Duration::from_secs(5);
 /// How long a new voter may take to catch up. After this time it continues to catch up, but does not become a voter.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(600);
-/// How long a change of the members may take to be committed. After this time its outcome is unknown.
-const DECIDED_WITHIN: Duration = Duration::from_secs(30);
+/// How long a change of the members or of the map may take to be committed. After this time its outcome is unknown.
+pub(crate) const DECIDED_WITHIN: Duration = Duration::from_secs(30);
 /// How long to wait for the reason after Raft has stopped.
 const STOPPED_WITHIN: Duration = Duration::from_secs(1);
 
@@ -206,18 +206,6 @@ impl MembershipChanger<'_> {
     /// Sets an order for every leader, or withdraws it.
     pub(crate) async fn order(&self, order: Option<StandingOrder>) -> Result<()> {
         self.change_all_members(move |member| member.order.clone_from(&order)).await
-    }
-
-    /// Replaces the ledger.
-    pub(crate) async fn set_ledger(&self, ledger: StandingOrder) -> Result<()> {
-        let written = ledger.clone();
-        let mut members = self.members.clone();
-        self.change_all_members(move |member| member.ledger = Some(written.clone())).await?;
-        // The caller's next decision reads this view, which follows Raft's with a delay.
-        match timeout(DECIDED_WITHIN, members.wait_for(|current| current.ledger() == Some(&ledger))).await {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(Error::unknown(ErrorKind::Unavailable, "another leader may have replaced the ledger")),
-        }
     }
 
     /// Changes a value that is the same for every member.

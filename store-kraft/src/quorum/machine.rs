@@ -25,6 +25,7 @@ use super::recent::RecentImages;
 use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership, node_id};
 use super::view::AppliedView;
 use crate::health::{LogHealth, StopReason};
+use crate::map::QuorumMap;
 use crate::raftlog::EntryError;
 use crate::sidecar::StoredSnapshot;
 
@@ -50,7 +51,8 @@ enum MachineJob {
     SnapshotWritten(StoredSnapshot, oneshot::Sender<Result<(), MachineError>>),
     SnapshotFailed(String, oneshot::Sender<()>),
     CurrentSnapshot(oneshot::Sender<Option<StoredSnapshot>>),
-    Install(StoredSnapshot, Box<MetadataImage>, oneshot::Sender<Result<(), MachineError>>),
+    Map(oneshot::Sender<QuorumMap>),
+    Install(StoredSnapshot, Box<(MetadataImage, QuorumMap)>, oneshot::Sender<Result<(), MachineError>>),
     Hold(Offset),
     Close(oneshot::Sender<Result<(), MachineError>>),
 }
@@ -179,9 +181,19 @@ impl MachineHandle {
         self.ask(MachineJob::CurrentSnapshot).await
     }
 
+    /// The newest map.
+    pub(crate) async fn read_map(&self) -> Result<QuorumMap, MachineError> {
+        self.ask(MachineJob::Map).await
+    }
+
     /// Replaces everything by a received snapshot that has a durable file.
-    pub(crate) async fn install(&self, snapshot: StoredSnapshot, image: MetadataImage) -> Result<(), MachineError> {
-        self.ask(|answer| MachineJob::Install(snapshot, Box::new(image), answer)).await?
+    pub(crate) async fn install(
+        &self,
+        snapshot: StoredSnapshot,
+        image: MetadataImage,
+        map: QuorumMap,
+    ) -> Result<(), MachineError> {
+        self.ask(|answer| MachineJob::Install(snapshot, Box::new((image, map)), answer)).await?
     }
 
     /// Keeps the log from `offset` on (inclusive), and a snapshot at or before it.
@@ -252,8 +264,12 @@ impl MachineWorker {
                 MachineJob::CurrentSnapshot(answer) => {
                     let _ = answer.send(self.state.snapshot.clone());
                 }
-                MachineJob::Install(snapshot, image, answer) => {
-                    let installed = self.install(snapshot, *image);
+                MachineJob::Map(answer) => {
+                    let _ = answer.send(self.state.map.current.clone());
+                }
+                MachineJob::Install(snapshot, content, answer) => {
+                    let (image, map) = *content;
+                    let installed = self.install(snapshot, image, map);
                     let _ = answer.send(self.report(installed));
                 }
                 MachineJob::Hold(offset) => {
@@ -294,6 +310,7 @@ impl MachineWorker {
         let mut answers = Vec::with_capacity(entries.len());
         let mut members_changed = false;
         let migration_state = self.state.image().zk_migration_state();
+        let ledger_revision = self.state.map.current.ledger_revision();
         for entry in entries {
             let bytes = entry_bytes(&entry);
             self.since_sidecar += bytes;
@@ -308,9 +325,14 @@ impl MachineWorker {
 
         // Save a change of the members at once, because it is rare, and other code reads the members from the sidecar.
         // Save a new migration state too, because a controller that restarts without a leader applies nothing, and must
-        // still know whether its log has the copy.
+        // still know whether its log has the copy. The same goes for the direction in the ledger.
         let has_new_migration_state = self.state.image().zk_migration_state() != migration_state;
-        if members_changed || has_new_migration_state || self.since_sidecar >= self.limits.sidecar_every {
+        let has_new_ledger = self.state.map.current.ledger_revision() != ledger_revision;
+        if members_changed
+            || has_new_migration_state
+            || has_new_ledger
+            || self.since_sidecar >= self.limits.sidecar_every
+        {
             self.save()?;
         }
         self.publish();
@@ -326,10 +348,15 @@ impl MachineWorker {
         Ok(self.state.log.epochs().write(&self.disk, &self.layout.leader_epoch_checkpoint())?)
     }
 
-    /// Syncs the Kafka log, then writes the sidecar.
+    /// Syncs the Kafka log and the map, then writes the sidecar.
     fn save(&mut self) -> Result<(), ApplyError> {
         self.state.log.sync()?;
-        self.state.sidecar().write(&self.disk, &self.layout.raft())?;
+        let raft_dir = self.layout.raft();
+        let has_obsolete_map_file = self.state.map.save(&self.disk, &raft_dir)?;
+        self.state.sidecar().write(&self.disk, &raft_dir)?;
+        if has_obsolete_map_file {
+            self.state.map.remove_obsolete_files(&self.disk, &raft_dir)?;
+        }
         self.durable.send_replace(self.state.applied().map(|applied| applied.index));
         self.state.log.epochs().write(&self.disk, &self.layout.leader_epoch_checkpoint())?;
         self.since_sidecar = 0;
@@ -350,9 +377,9 @@ impl MachineWorker {
         Ok(())
     }
 
-    fn install(&mut self, snapshot: StoredSnapshot, image: MetadataImage) -> Result<(), ApplyError> {
+    fn install(&mut self, snapshot: StoredSnapshot, image: MetadataImage, map: QuorumMap) -> Result<(), ApplyError> {
         self.recent.clear();
-        self.state.install(snapshot, image);
+        self.state.install(snapshot, image, map);
         self.save()?;
         self.state.log.remove_replaced()?;
         self.since_snapshot = 0;
@@ -442,6 +469,7 @@ impl MachineWorker {
             snapshot_due: self.since_snapshot >= self.snapshot_after,
             hold_given_up: self.hold_given_up(),
             watermark: self.state.watermark,
+            map: self.state.map.current.clone(),
         });
     }
 }
@@ -467,13 +495,14 @@ fn find_retained_start(layout: &DirectoryLayout, start: Offset) -> DiskResult<Of
     Ok(snapshots.into_iter().map(|id| id.end_offset).find(|end| *end >= start).unwrap_or(Offset(i64::MAX)))
 }
 
-/// The approximate size of an entry: that of its batches, or a small constant for any other kind.
+/// The approximate size of an entry: that of its batches or its write of the map, or a small constant for any other kind.
 fn entry_bytes(entry: &RaftEntry) -> u64 {
     use super::proposal::RaftProposal;
     match &entry.payload {
         RaftPayload::Normal(RaftProposal::Append { batches, .. }) => {
             batches.iter().map(|batch| batch.batch.0.len() as u64).sum()
         }
+        RaftPayload::Normal(RaftProposal::Map(proposal)) => proposal.bytes() as u64,
         _ => 64,
     }
 }

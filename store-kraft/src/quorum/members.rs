@@ -31,7 +31,7 @@ impl QuorumMembers {
         self.all.values().find_map(|member| member.order.as_ref())
     }
 
-    /// The record of what leaders have granted to operators, such as the permit to restart a broker.
+    /// The ledger that release 0.1.0 has left.
     pub(crate) fn ledger(&self) -> Option<&StandingOrder> {
         self.all.values().find_map(|member| member.ledger.as_ref())
     }

@@ -8,6 +8,7 @@ use metadata_core::store::TransactionPart;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::ByteBlob;
+use crate::map::{MapProposal, MapWriteOutcome};
 use crate::watermark::StoredWatermark;
 
 /// The maximum size of the batches that share an entry, in bytes (inclusive).
@@ -36,6 +37,8 @@ pub(crate) enum RaftProposal {
     },
     /// What ZooKeeper has confirmed to the leader.
     Watermark(StoredWatermark),
+    /// A write of the map. Release 0.1.0 can't read it.
+    Map(MapProposal),
 }
 
 /// A summary for openraft's log lines. It shows no records.
@@ -45,6 +48,7 @@ impl fmt::Display for RaftProposal {
             Self::LeaderStart { leader, .. } => write!(f, "the start of leader {leader}"),
             Self::Append { epoch, batches } => write!(f, "{} batches of epoch {epoch}", batches.len()),
             Self::Watermark(watermark) => write!(f, "ZooKeeper's position {}", watermark.end_offset),
+            Self::Map(_) => f.write_str("a write of the map"),
         }
     }
 }
@@ -101,6 +105,10 @@ pub(crate) enum ApplyOutcome {
     Started(StoredPosition),
     /// One answer for each batch of the entry.
     Batches(Vec<Result<StoredPosition, BatchRefusal>>),
+    /// The answer to a write of the map.
+    Map(MapWriteOutcome),
+    /// A write of the map came after the log's final seal, and was refused.
+    Ended,
 }
 
 /// [`Position`] as it is stored.

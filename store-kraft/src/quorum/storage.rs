@@ -21,6 +21,7 @@ use super::apply::SnapshotBase;
 use super::machine::MachineHandle;
 use super::proposal::StoredPosition;
 use super::types::{LogId, RaftTypes, SnapshotMeta, StoredMembership};
+use crate::map::QuorumMap;
 use crate::sidecar::{SnapshotSource, StoredSnapshot};
 use crate::watermark::StoredWatermark;
 
@@ -30,6 +31,8 @@ pub(crate) struct SnapshotFile {
     /// Where the Kafka log ends.
     pub(crate) position: StoredPosition,
     pub(crate) watermark: Option<StoredWatermark>,
+    /// The map as of the snapshot's last entry or any later one, so that no older map has to be kept for a snapshot.
+    pub(crate) map: QuorumMap,
     pub(crate) file: tokio::fs::File,
 }
 
@@ -68,7 +71,8 @@ impl MachineHandle {
         let file = file.map_err(|error| io::Error::other(format!("can't open {}: {error}", path.display())))?;
         let SnapshotSource { applied, membership, position, watermark } = snapshot.base.clone();
         let meta = SnapshotMeta { last_log_id: applied.map(Into::into), last_membership: membership.into() };
-        Ok(RaftSnapshot { meta, snapshot: SnapshotFile { position, watermark, file } })
+        let map = self.read_map().await?;
+        Ok(RaftSnapshot { meta, snapshot: SnapshotFile { position, watermark, map, file } })
     }
 }
 
@@ -137,7 +141,7 @@ impl RaftStateMachine<RaftTypes> for MachineHandle {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
-        let SnapshotFile { position, watermark, file } = snapshot;
+        let SnapshotFile { position, watermark, map, file } = snapshot;
         let applied = meta.last_log_id.map(Into::into);
         let membership = (&meta.last_membership).into();
         let snapshot = StoredSnapshot { base: SnapshotSource { applied, membership, position, watermark } };
@@ -145,7 +149,7 @@ impl RaftStateMachine<RaftTypes> for MachineHandle {
         let received = file.into_std().await;
         let id = snapshot.id();
         let image = run_blocking(move || verify_and_store_snapshot(&machine, received, id)).await?;
-        Ok(self.install(snapshot, image).await?)
+        Ok(self.install(snapshot, image, map).await?)
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {

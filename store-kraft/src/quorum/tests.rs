@@ -22,14 +22,16 @@ use tokio::sync::watch;
 use super::apply::{SidecarImages, StateMachine};
 use super::machine::{MachineError, MachineHandle, MachineLimits, MachineParts};
 use super::proposal::{ApplyOutcome, ProposedBatch, ProposedTxn, RaftProposal};
-use super::types::{MemberAddress, QuorumSeal, RaftEntry, RaftPayload, RaftTypes, log_id};
+use super::types::{MemberAddress, QuorumSeal, RaftEntry, RaftMembership, RaftPayload, RaftTypes, log_id};
 use super::view::AppliedView;
 use crate::codec::ByteBlob;
 use crate::health::LogHealth;
+use crate::map::file::PersistentMap;
+use crate::map::{MapProposal, QuorumMap};
 use crate::open::check_reaches_applied;
 use crate::raftlog::{OpenedRaftLog, RaftLogStore, StoredLogId};
 use crate::sidecar::{Sidecar, SnapshotSource, StoredSnapshot};
-use crate::{KraftLog, KraftLogOptions};
+use crate::{KraftLog, KraftLogOptions, StandingOrder};
 
 struct Builder;
 
@@ -54,7 +56,7 @@ fn built(disk: FileSystem, health: LogHealth) -> (tempfile::TempDir, RaftLogStor
     let images = SidecarImages { end: MetadataImage::empty(), before: MetadataImage::empty() };
     let parts = MachineParts {
         watermark: watch::Sender::new(None),
-        state: StateMachine::new(Sidecar::default(), log, images, raft_log.table()),
+        state: StateMachine::new(Sidecar::default(), log, images, PersistentMap::default(), raft_log.table()),
         disk,
         layout,
         limits: MachineLimits { sidecar_every: 1, snapshot_every: 1 << 20, retention: 1 << 20, hold: 1 << 20 },
@@ -81,7 +83,7 @@ async fn a_member_goes_on_in_the_epoch_of_the_snapshot_that_it_was_sent() {
     let image = MetadataDelta::new(&MetadataImage::empty()).apply(position, TimestampMs(5));
     let applied = Some(StoredLogId { term: 7, index: 12 });
     let base = SnapshotSource { applied, membership: Default::default(), position: position.into(), watermark: None };
-    machine.install(StoredSnapshot { base }, image).await.unwrap();
+    machine.install(StoredSnapshot { base }, image, QuorumMap::default()).await.unwrap();
 
     let mut batch = BatchBuilder::data(TimestampMs(6));
     let mut frame = Vec::new();
@@ -94,6 +96,45 @@ async fn a_member_goes_on_in_the_epoch_of_the_snapshot_that_it_was_sent() {
     let end = Position { epoch: KRaftLeaderEpoch(7), end_offset: Offset(41) };
     assert_eq!(answers, [ApplyOutcome::Batches(vec![Ok(end.into())])]);
     assert_eq!(machine.read_snapshot_source().await.unwrap().image.position(), end);
+}
+
+/// The write was already on its way when the leader sealed the log.
+#[tokio::test]
+async fn a_write_of_the_map_that_follows_a_final_seal_is_refused() {
+    let (_dir, _raft_log, machine) = built(FileSystem::default(), LogHealth::new());
+    let member = MemberAddress { seal: Some(QuorumSeal::HandedOver), ..MemberAddress::at("h:1") };
+    let seal = RaftPayload::Membership(RaftMembership::from(BTreeMap::from([(1, member)])));
+    let write = RaftProposal::Map(MapProposal::Ledger { replaces: None, value: ByteBlob::default() });
+    let entries = vec![
+        RaftEntry { log_id: log_id(1, 0), payload: seal },
+        RaftEntry { log_id: log_id(1, 1), payload: RaftPayload::Normal(write) },
+    ];
+    assert_eq!(machine.apply(entries).await.unwrap(), [ApplyOutcome::Nothing, ApplyOutcome::Ended]);
+    assert_eq!(machine.read_map().await.unwrap(), QuorumMap::default());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ledger_of_the_first_release_counts_until_a_new_one_is_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = NodeId(3000);
+    KraftLog::format(dir.path(), node, "cluster", MetadataVersion::LATEST_PRODUCTION).unwrap();
+    let options = KraftLogOptions::new(dir.path(), node, "cluster");
+    let log = KraftLog::open(options.clone()).await.unwrap();
+    let leaving = log.changes.spawn_change(|membership| {
+        let with_ledger =
+            |member: &MemberAddress| MemberAddress { ledger: StandingOrder::new("old"), ..member.clone() };
+        Some(ChangeMembers::SetNodes(membership.nodes().map(|(id, member)| (*id, with_ledger(member))).collect()))
+    });
+    leaving.await.unwrap().unwrap();
+    log.shutdown().await.unwrap();
+    assert_eq!(Sidecar::read(&log.raft_dir()).unwrap().unwrap().map, None, "that release can still read the sidecar");
+
+    for (found, written) in [("old", "new"), ("new", "newer")] {
+        let log = KraftLog::open(options.clone()).await.unwrap();
+        assert_eq!(log.ledger(), Some(found.as_bytes().to_vec()));
+        log.set_ledger(written.into()).await.unwrap();
+        log.shutdown().await.unwrap();
+    }
 }
 
 /// A last snapshot fails after the log was told to stop.
@@ -123,7 +164,7 @@ async fn a_log_that_ends_before_a_snapshot_that_was_installed_has_lost_nothing()
         membership: Default::default(),
         position: position.into(),
     };
-    machine.install(StoredSnapshot { base }, image).await.unwrap();
+    machine.install(StoredSnapshot { base }, image, QuorumMap::default()).await.unwrap();
     machine.close().await.unwrap();
     let layout = DirectoryLayout::new(dir.path());
     let mut sidecar = Sidecar::read(&layout.raft()).unwrap().unwrap();

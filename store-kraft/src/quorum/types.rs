@@ -44,8 +44,8 @@ pub(crate) struct MemberAddress {
     pub(crate) seal: Option<QuorumSeal>,
     /// The order that every leader must carry out. It is the same for every member.
     pub(crate) order: Option<StandingOrder>,
-    /// The record of what leaders have granted to operators, such as the permit to restart a broker. It is the same for
-    /// every member.
+    /// The ledger as release 0.1.0 has left it, the same for every member. It is passed on unchanged, and counts until
+    /// the map has one.
     pub(crate) ledger: Option<StandingOrder>,
 }
 
@@ -100,6 +100,11 @@ impl QuorumSeal {
     /// Whether no new leader acts on a log with this seal.
     pub fn is_closing(self) -> bool {
         self != Self::HandOverUndone
+    }
+
+    /// Whether the log has ended, so that not even the map may change.
+    pub fn is_final(self) -> bool {
+        matches!(self, Self::RolledBack | Self::HandedOver)
     }
 
     const fn word(self) -> &'static str {

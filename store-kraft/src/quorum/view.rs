@@ -5,6 +5,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
 
 use super::apply::StartedLeader;
+use crate::map::QuorumMap;
 
 /// The applied state at one moment. Readers of the log must not look beyond its end.
 #[derive(Debug, Clone, Default)]
@@ -27,4 +28,6 @@ pub(crate) struct AppliedView {
     pub(crate) hold_given_up: bool,
     /// The committed watermark.
     pub(crate) watermark: Option<ZkWatermark>,
+    /// The committed map.
+    pub(crate) map: QuorumMap,
 }

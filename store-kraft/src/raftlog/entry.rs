@@ -111,6 +111,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<RaftEntry, CodecError> {
 mod tests {
     use super::*;
     use crate::codec::ByteBlob;
+    use crate::map::{MapChange, MapLimits, MapProposal};
     use crate::quorum::proposal::{ProposedBatch, ProposedTxn};
     use bytes::Bytes;
 
@@ -124,6 +125,9 @@ mod tests {
         let watermark = crate::watermark::StoredWatermark { epoch: 5, end_offset: 39 };
         let address = MemberAddress::at("h:1");
         let membership = RaftMembership::from(BTreeMap::from([(1, address)]));
+        let changes = vec![MapChange::new("a", Some(4), vec![7])];
+        let write = MapProposal::Entries { changes, limits: MapLimits { entries_max: 5, bytes_max: 6 } };
+        let ledger = MapProposal::Ledger { replaces: None, value: ByteBlob(Bytes::from_static(&[7])) };
         let entry = |index, payload| RaftEntry { log_id: log_id(2, index), payload };
         vec![
             (entry(4, RaftPayload::Blank), vec![1, 1, 1, 2, 4, 0]),
@@ -137,6 +141,11 @@ mod tests {
             ),
             (entry(7, RaftPayload::Membership(membership)), vec![1, 1, 1, 2, 7, 2, 1, 1, 1, 1, 1, 3, b'h', b':', b'1']),
             (entry(8, RaftPayload::Normal(RaftProposal::Watermark(watermark))), vec![1, 1, 1, 2, 8, 1, 2, 10, 78]),
+            (
+                entry(9, RaftPayload::Normal(RaftProposal::Map(write))),
+                vec![1, 1, 1, 2, 9, 1, 3, 0, 1, 1, b'a', 1, 4, 1, 7, 5, 6],
+            ),
+            (entry(10, RaftPayload::Normal(RaftProposal::Map(ledger))), vec![1, 1, 1, 2, 10, 1, 3, 1, 0, 1, 7]),
         ]
     }
 

@@ -6,6 +6,7 @@
 //! | `synced` | how far the last segment is known to be synced, overwritten in place: see [`synced`] |
 //! | `vote` | the vote |
 //! | `purged` | the last entry that was removed because a snapshot covers it |
+//! | `map-GENERATION` | the map, which outlives the purged entries: see [`crate::map::file`] |
 //!
 //! # Torn or damaged
 //!

@@ -193,6 +193,11 @@ impl CommandOutput {
         self.text.lines().any(|line| line.contains('\x1b') || line.trim().starts_with(forgery))
     }
 
+    /// What its last roll call says first. Only compare it with that of another command.
+    pub fn read_roll_call_headline(&self) -> Option<String> {
+        self.text.lines().rev().find_map(|line| line.strip_prefix("roll call of the clients: ")).map(str::to_owned)
+    }
+
     fn list_roll_call_rows(&self) -> Vec<Value> {
         self.object()["roll_call"]["rows"].as_array().cloned().unwrap_or_default()
     }
@@ -208,6 +213,16 @@ impl CommandOutput {
         let rows = self.list_roll_call_rows();
         let meant = rows.iter().filter(|row| row["answer"] == answer && row["subject"] == subject);
         meant.flat_map(|row| list_texts(&row["names"])).collect()
+    }
+
+    /// The topics that its roll call counts as idle.
+    pub fn list_idle_topics(&self) -> Vec<String> {
+        list_texts(&self.object()["roll_call"]["idle_topics"]["names"])
+    }
+
+    /// The exit code; `None` if a signal ended it.
+    pub fn exit_code(&self) -> Option<i32> {
+        self.code
     }
 
     fn ended_with(&self, exit: ExitStatus) -> bool {

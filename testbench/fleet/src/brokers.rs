@@ -9,7 +9,7 @@ use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
-    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,
+    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, ReturnTrial, SwitchOrder, SwitchOutcome,
 };
 use tokio::time::timeout;
 
@@ -90,6 +90,10 @@ impl BrokerServers for FleetPorts<'_> {
 
     async fn read_clients(&self, _: NodeId) -> Result<ClientReading, Failure> {
         refuse("read_clients")
+    }
+
+    async fn try_return(&self, _: NodeId, _: &SwitchOrder) -> Result<ReturnTrial, Failure> {
+        refuse("try_return")
     }
 
     async fn derive_migration_settings(&self, _: NodeId) -> Result<Properties, Failure> {

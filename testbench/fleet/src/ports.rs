@@ -64,8 +64,9 @@ impl<'a> FleetPorts<'a> {
             has_embedded_controllers: true,
             ..MigrationRoute::default()
         };
-        // Stand-ins have neither metrics nor logs.
-        let accepted = [diagnostics::Acceptance::new(diagnostics::Code::ClientsUnknown, '*')].into_iter().collect();
+        // Stand-ins have no metrics, logs or groups.
+        let unknown = [diagnostics::Code::ClientsUnknown, diagnostics::Code::GroupStalled];
+        let accepted = unknown.map(|code| diagnostics::Acceptance::new(code, '*')).into_iter().collect();
         let restarts =
             RollQuestion { among: brokers.iter().copied().map(NodeId).collect(), accepted, ..RollQuestion::default() };
         let options = RolloutOptions { restarts, within: self.fleet.patience, ..RolloutOptions::default() };
@@ -120,15 +121,6 @@ impl OperatorConsole for FleetPorts<'_> {
 
     fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {
         refuse("save_audit_log")
-    }
-
-    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
-        let path = self.folder.join(name);
-        std::fs::write(&path, json).map_err(Failure::unwritten(&path))
-    }
-
-    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
-        std::fs::read(self.folder.join(name)).ok()
     }
 }
 

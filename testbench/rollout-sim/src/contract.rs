@@ -52,6 +52,10 @@ impl MachineProbe for SimPorts<'_> {
     fn hand_over(&self) {
         self.world.borrow_mut().reach_controller(CONTROLLER.0).unwrap().hand_over();
     }
+
+    fn sicken_zookeeper(&self) {
+        self.with_broker(|broker| broker.is_zookeeper_sick = true);
+    }
 }
 
 fn run(case: impl AsyncFn(&dyn MachineProbe) -> Result<(), Failure>) -> Result<(), Failure> {

@@ -10,14 +10,20 @@ mod calm_cluster;
 #[cfg(test)]
 mod contract;
 #[cfg(test)]
+mod ending;
+#[cfg(test)]
 mod forwarding;
 mod history;
 mod mishaps;
 mod operator;
 mod ports;
+#[cfg(test)]
+mod record;
 mod rules;
 #[cfg(test)]
 mod update;
+#[cfg(test)]
+mod way_back;
 mod world;
 
 pub use self::calm_cluster::CalmCluster;

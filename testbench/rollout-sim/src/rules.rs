@@ -60,6 +60,7 @@ impl SuccessClaim {
                         && !broker.is_shut_out
                         && !broker.state.has_watcher
                 }) && controllers.all(|machine| machine.data_dir == DataDirState::KafkaInCharge && !machine.has_program)
+                    && world.quorum.are_features_raised
             }
             Self::IsRolledBack => {
                 world.quorum.phase == LogPhase::Waiting

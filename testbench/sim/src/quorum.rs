@@ -14,7 +14,7 @@ use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::store::WriteReceipt;
 use parking_lot::{Mutex, MutexGuard};
 use stand_ins::seed::SeededRandom;
-use store_kraft::{QuorumSeal, StandingOrder};
+use store_kraft::{QuorumMap, QuorumSeal, StandingOrder};
 use tokio::sync::{Notify, oneshot};
 
 use super::mutant::SimMutant;
@@ -36,7 +36,8 @@ pub(super) enum CallFate {
 pub(super) struct QuorumAgreement {
     pub(super) seal: Option<QuorumSeal>,
     pub(super) order: Option<StandingOrder>,
-    pub(super) ledger: Option<StandingOrder>,
+    pub(super) ledger: Option<Vec<u8>>,
+    pub(super) map: QuorumMap,
 }
 
 enum LogRequest {

@@ -2,7 +2,8 @@
 #
 #   ansible-playbook -i inventory playbook.yml                     as far as the last broker; can be undone
 #   ansible-playbook -i inventory playbook.yml -e goal=rollback    back to ZooKeeper
-#   ansible-playbook -i inventory playbook.yml -e goal=finish      past the point of no return, without a question
+#   ansible-playbook -i inventory playbook.yml -e goal=clean-up    past the point of no return, without a question
+#   ansible-playbook -i inventory playbook.yml -e goal=finish      raises Kafka's features too, so there is no way back to 3.9
 - name: Move the cluster
   hosts: localhost
   gather_facts: false

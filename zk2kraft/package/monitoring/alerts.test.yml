@@ -35,6 +35,15 @@ tests:
         values: _x99 1x7 stale
       - series: zk2kraft_broker_fenced{job="kafka", instance="one", broker="3"}
         values: _x108 1x7 stale
+      # A timer runs `status`.
+      - series: zk2kraft_clients_harmed{job="kafka", instance="one"}
+        values: 0x219 stale
+      - series: zk2kraft_clients_harmed_age_seconds{job="kafka", instance="one"}
+        values: 150x219 stale
+      - series: zk2kraft_rollback_would_work{job="kafka", instance="one"}
+        values: _x71 1x118 stale
+      - series: zk2kraft_rollback_would_work_age_seconds{job="kafka", instance="one"}
+        values: _x71 150x118 stale
       # Before the takeover a controller is started late, and another cluster in the same Prometheus has its own trouble.
       - series: zk2kraft_controller_silent_seconds{job="kafka", instance="one", controller="3002"}
         values: 0+60x29 0x189 stale
@@ -148,3 +157,140 @@ tests:
           - labels: >-
               ALERTS{alertname="Zk2kraftBrokerAway", alertstate="firing", broker="7", job="kafka", severity="warning"}
             value: 1
+
+  - name: harm fires at once, and a failed trial after ten minutes and only until the finalization
+    interval: 1m
+    input_series:
+      - series: zk2kraft_metadata_type{job="kafka", instance="one"}
+        values: 3x179 2x60
+      - series: zk2kraft_driver_state{job="kafka", instance="one"}
+        values: 1x240
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
+        values: 1x240
+      - series: zk2kraft_clients_harmed{job="kafka", instance="one"}
+        values: 0x9 1x230
+      - series: zk2kraft_clients_harmed_age_seconds{job="kafka", instance="one"}
+        values: 150x240
+      - series: zk2kraft_rollback_would_work{job="kafka", instance="one"}
+        values: 1x9 0x230
+      - series: zk2kraft_rollback_would_work_age_seconds{job="kafka", instance="one"}
+        values: 150x240
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftClientsHarmed"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftClientsHarmed"}', value: 1}
+          - {labels: '{alertname="Zk2kraftRollbackWouldFail"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 181m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftClientsHarmed"}', value: 1}
+
+  - name: the old answers of a controller that is cut off are ignored
+    interval: 1m
+    input_series:
+      - series: zk2kraft_metadata_type{job="kafka", instance="one"}
+        values: 3x179 2x60
+      - series: zk2kraft_driver_state{job="kafka", instance="one"}
+        values: 1x240
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
+        values: 1x240
+      - series: zk2kraft_clients_harmed{job="kafka", instance="one"}
+        values: 0x240
+      - series: zk2kraft_clients_harmed_age_seconds{job="kafka", instance="one"}
+        values: 150x240
+      - series: zk2kraft_rollback_would_work{job="kafka", instance="one"}
+        values: 1x240
+      - series: zk2kraft_rollback_would_work_age_seconds{job="kafka", instance="one"}
+        values: 150x240
+      - series: zk2kraft_metadata_type{job="kafka", instance="two"}
+        values: 3x240
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="two"}
+        values: 0x240
+      - series: zk2kraft_clients_harmed{job="kafka", instance="two"}
+        values: 1x240
+      - series: zk2kraft_clients_harmed_age_seconds{job="kafka", instance="two"}
+        values: 0+60x240
+      - series: zk2kraft_rollback_would_work{job="kafka", instance="two"}
+        values: 0x240
+      - series: zk2kraft_rollback_would_work_age_seconds{job="kafka", instance="two"}
+        values: 0+60x240
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[4h])
+        eval_time: 4h
+
+  - name: answers that were never given fire from an hour after the takeover until the finalization
+    interval: 1m
+    input_series:
+      - series: zk2kraft_metadata_type{job="kafka", instance="one"}
+        values: 3x179 2x60
+      - series: zk2kraft_driver_state{job="kafka", instance="one"}
+        values: 1x240
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
+        values: 1x240
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 59m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftClientsUnwatched"}', value: 1}
+          - {labels: '{alertname="Zk2kraftRollbackUntried"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 181m
+
+  - name: each answer grows old by itself
+    interval: 1m
+    input_series:
+      - series: zk2kraft_metadata_type{job="kafka", instance="one"}
+        values: 3x179 2x60
+      - series: zk2kraft_driver_state{job="kafka", instance="one"}
+        values: 1x240
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
+        values: 1x240
+      - series: zk2kraft_clients_harmed{job="kafka", instance="one"}
+        values: 0x240
+      - series: zk2kraft_clients_harmed_age_seconds{job="kafka", instance="one"}
+        values: 0x59 0+60x180
+      - series: zk2kraft_rollback_would_work{job="kafka", instance="one"}
+        values: 1x240
+      - series: zk2kraft_rollback_would_work_age_seconds{job="kafka", instance="one"}
+        values: 0x29 0+60x210
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 89m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 92m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftRollbackUntried"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 122m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftClientsUnwatched"}', value: 1}
+          - {labels: '{alertname="Zk2kraftRollbackUntried"}', value: 1}
+
+  - name: a rolling restart that takes hours needs no answers
+    interval: 1m
+    input_series:
+      - series: zk2kraft_metadata_type{job="kafka", instance="one"}
+        values: 3x179 2x60
+      - series: zk2kraft_driver_state{job="kafka", instance="one"}
+        values: 1x240
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
+        values: 1x240
+      - series: kafka_controller_kafkacontroller_migratingzkbrokercount{job="kafka", instance="one"}
+        values: 3x39 2x39 1x160
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 135m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 145m
+        exp_samples:
+          - {labels: '{alertname="Zk2kraftClientsUnwatched"}', value: 1}
+          - {labels: '{alertname="Zk2kraftRollbackUntried"}', value: 1}

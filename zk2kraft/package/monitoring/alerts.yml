@@ -110,3 +110,58 @@ groups:
           summary: "Broker {{ $labels.broker }} has been away for 15 minutes. Don't restart another one."
           description: >-
             Its own log says why it does not start. `zk2kraft status` says what the migration is waiting for.
+
+      # The rules below read what `zk2kraft status` has stored, so run that from a timer. The first two ask only the active
+      # controller, because one that is cut off keeps an old answer.
+      - alert: Zk2kraftClientsHarmed
+        expr: |
+          max by (job) (
+            zk2kraft_clients_harmed and on (job, instance) kafka_controller_kafkacontroller_activecontrollercount == 1
+          ) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Clients are refused or held up since brokers were migrated.
+          description: "`zk2kraft status` names them, and says what to do."
+
+      - alert: Zk2kraftRollbackWouldFail
+        expr: |
+          min by (job) (
+            zk2kraft_rollback_would_work
+              and on (job, instance) kafka_controller_kafkacontroller_activecontrollercount == 1
+              and on (job, instance) zk2kraft_metadata_type == 3
+          ) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster could not go back to ZooKeeper now.
+          description: "`zk2kraft status` says why, and what to repair."
+
+      # These two fire if an answer is missing or older than an hour, from an hour after the takeover until `finalize`. There
+      # may be no answer during a restart, so they wait until no broker has changed its mode for an hour.
+      - alert: Zk2kraftClientsUnwatched
+        expr: |
+          group by (job) (zk2kraft_metadata_type == 3)
+            and on (job) last_over_time(zk2kraft_metadata_type[1h] offset 1h) == 3
+            unless on (job) zk2kraft_metadata_type == 2
+            unless on (job) zk2kraft_trial == 1
+            unless on (job) changes(kafka_controller_kafkacontroller_migratingzkbrokercount[1h]) > 0
+            unless on (job) zk2kraft_clients_harmed_age_seconds <= 3600
+        labels: {severity: warning}
+        annotations:
+          summary: For an hour it has not been known whether clients are harmed.
+          description: >-
+            Check the timer that runs `zk2kraft status`. If it runs, its output says which brokers it could not read.
+
+      - alert: Zk2kraftRollbackUntried
+        expr: |
+          group by (job) (zk2kraft_metadata_type == 3)
+            and on (job) last_over_time(zk2kraft_metadata_type[1h] offset 1h) == 3
+            unless on (job) zk2kraft_metadata_type == 2
+            unless on (job) zk2kraft_trial == 1
+            unless on (job) changes(kafka_controller_kafkacontroller_migratingzkbrokercount[1h]) > 0
+            unless on (job) zk2kraft_rollback_would_work_age_seconds <= 3600
+        labels: {severity: warning}
+        annotations:
+          summary: For an hour it has not been known whether a rollback would work.
+          description: >-
+            Check the timer that runs `zk2kraft status`. If it runs, its output says why that is not known.

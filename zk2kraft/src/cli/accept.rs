@@ -1,7 +1,8 @@
 //! The one flag with which an operator goes on in spite of a finding.
 
-use deployment::setup::{MigrationFile, MigrationSetup};
+use deployment::setup::MigrationSetup;
 use diagnostics::{Acceptance, AcceptedFindings};
+use rollout::record::GivenAcceptance;
 
 /// `--accept`.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -12,22 +13,31 @@ pub(crate) struct AcceptArgs {
     accept: Vec<Acceptance>,
 }
 
-impl AcceptArgs {
+/// `--accept` and its reason, for the commands that keep the record of a migration.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct RecordedAcceptArgs {
+    #[command(flatten)]
+    pub(crate) flag: AcceptArgs,
+    /// Why you accept that, for the record of the migration
+    #[arg(long, value_name = "REASON", requires = "accept")]
+    because: Option<String>,
+}
+
+impl RecordedAcceptArgs {
     /// Adds the acceptances of this flag to those in `setup`, for this command only.
     pub(crate) fn add_to(&self, mut setup: MigrationSetup) -> MigrationSetup {
-        setup.file.accept = self.with_file(Some(&setup.file));
+        for acceptance in &self.flag.accept {
+            let reason = self.because.clone();
+            setup.file.acceptances.push(GivenAcceptance { acceptance: acceptance.clone(), reason, is_in_file: false });
+        }
+        setup.file.accept.extend(self.flag.accept.iter().cloned());
         setup
     }
+}
 
+impl AcceptArgs {
     /// The acceptances of this flag, for a command that reads no file.
     pub(crate) fn flag_only(&self) -> AcceptedFindings {
-        self.with_file(None)
-    }
-
-    /// The acceptances of this flag, together with those in the file.
-    pub(crate) fn with_file(&self, file: Option<&MigrationFile>) -> AcceptedFindings {
-        let mut accepted = file.map(|file| file.accept.clone()).unwrap_or_default();
-        accepted.extend(self.accept.iter().cloned());
-        accepted
+        self.accept.iter().cloned().collect()
     }
 }

@@ -1,8 +1,5 @@
 //! The terminal and the working directory.
 
-use std::fs::{self, File};
-use std::io::ErrorKind;
-use std::path::Path;
 use std::time::SystemTime;
 
 use async_trait::async_trait;
@@ -15,25 +12,6 @@ use terminal::confirm;
 use super::MachinePorts;
 
 const REPORT: &str = "report.html";
-
-/// The folder with the records about the clients.
-const CLIENTS: &str = "clients";
-
-/// Refuses a folder with a record that this user can't open, for example because root has written it. It would count as
-/// missing, and be replaced.
-fn check_readable(folder: &Path) -> Result<(), Failure> {
-    for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
-        if path.extension().is_some_and(|extension| extension == "json")
-            && let Err(error) = File::open(&path)
-            && (error.kind() != ErrorKind::NotFound || path.is_symlink())
-        {
-            return Err(Failure::failed(format!("{} in your folder can't be read", path.display()))
-                .because(&error)
-                .next("give it to the user who runs zk2kraft, then run the same command again"));
-        }
-    }
-    Ok(())
-}
 
 #[async_trait(?Send)]
 impl OperatorConsole for MachinePorts<'_> {
@@ -81,13 +59,11 @@ impl OperatorConsole for MachinePorts<'_> {
         self.setup.folder.append_audit_log(lines)
     }
 
-    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
-        check_readable(Path::new(CLIENTS))?;
-        self.setup.folder.write_nested(&format!("{CLIENTS}/{name}"), json)
+    fn save_folder_file(&self, name: &str, content: &[u8]) -> Result<(), Failure> {
+        self.setup.folder.write_page(name, content)
     }
 
-    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
-        // A record that can't be opened makes `save_client_record` fail.
-        self.setup.folder.read_nested(&format!("{CLIENTS}/{name}")).ok().flatten()
+    fn read_folder_file(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
+        self.setup.folder.read_nested(name)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use checks::{ClientInventory, ClientList};
+use checks::{ClientInventory, ClientList, ConnectionOrigin, SeenClient};
 use deployment::installation::HoldSearch;
 use deployment::setup::MigrationSetup;
 use diagnostics::{Code, Failure, counted};
@@ -13,10 +13,11 @@ use preflight::{
     format_client_csv, format_client_list, format_inventory, save_remedies,
 };
 use rollout::RolloutOptions;
+use rollout::record::{ClientIdentity, MigrationRecord};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::output::OutputTarget;
-use crate::cli::{AcceptArgs, ZooKeeperArgs, print_notes};
+use crate::cli::{RecordedAcceptArgs, ZooKeeperArgs, print_notes};
 use crate::ports::MachinePorts;
 
 /// Where the plan is written beside `zk2kraft.toml`.
@@ -37,7 +38,7 @@ pub struct CheckVerbArgs {
     #[arg(long, value_name = "FILE")]
     broker_client_config: Option<PathBuf>,
     #[command(flatten)]
-    accept: AcceptArgs,
+    accept: RecordedAcceptArgs,
     /// List each client's software, user and address, and write them into this CSV file. This attaches the forwarding
     /// agent to the running brokers, and needs zk2kraft.toml
     #[arg(long, value_name = "FILE")]
@@ -49,7 +50,7 @@ pub struct CheckVerbArgs {
     /// Whether the plan gets a rehearsal; by default up to 100,000 partitions, because above that it takes minutes
     #[arg(long, value_name = "BOOL")]
     rehearse: Option<bool>,
-    /// What you call the cluster, for the heading of the page
+    /// What you call the cluster, for the heading of the page; by default `name` in zk2kraft.toml
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// For the plan: how many minutes the restart of a broker takes, until all its replicas are in sync
@@ -96,8 +97,9 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
         setup: None,
         broker_configs: args.broker_config.clone(),
         broker_client_config: args.broker_client_config.clone(),
-        accepted: args.accept.flag_only(),
+        accepted: args.accept.flag.flag_only(),
         lists_clients: args.list_clients.is_some(),
+        own_migration: None,
     };
 
     if args.from.is_none()
@@ -106,7 +108,8 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
     {
         let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
-        if rollout.survey_controllers().await.can_be_undone() == Some(false) {
+        let controllers = rollout.survey_controllers().await;
+        if controllers.can_be_undone() == Some(false) {
             if request.lists_clients {
                 return Err(Failure::usage("the clients can't be listed")
                     .why("the migration is finalized, and the agent works only in brokers in ZooKeeper mode")
@@ -121,6 +124,9 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
             return Ok(describe_remains(&find_remains(&setup).await?));
         }
 
+        if controllers.is_in_charge() {
+            request.own_migration = controllers.newest_status().map(|status| status.modes.clone());
+        }
         request.zookeeper = ZooKeeperSource::of_setup(&setup).await?;
         request.setup = Some(setup.clone());
     }
@@ -131,7 +137,8 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
     let has_setup = request.setup.is_some();
     let output = match &args.plan {
         Some(file) => Some(OutputTarget::begin(file, shell)?),
-        None if has_setup => Some(OutputTarget::begin(Path::new(PLAN), shell)?),
+        // Half-way, the plan in the folder is the one that was approved.
+        None if has_setup && request.own_migration.is_none() => Some(OutputTarget::begin(Path::new(PLAN), shell)?),
         None => None,
     };
     let client_file = args.list_clients.as_deref().map(|file| OutputTarget::begin(file, shell)).transpose()?;
@@ -140,8 +147,12 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
     }
 
     let results = check_cluster(request).await?;
-    let check_summary = CheckSummary::of(&results);
+    let check_summary = match &request.setup {
+        Some(setup) => CheckSummary::for_folder(&results, &setup.folder),
+        None => CheckSummary::of(&results),
+    };
     let cluster = &results.cluster;
+    let is_half_way = request.is_half_way(&cluster.facts);
     let clients = ClientInventory::of(&cluster.facts);
     let client_list = if request.lists_clients { Some(ClientList::of(&cluster.facts)) } else { None };
 
@@ -164,6 +175,11 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         shell.print_line(written);
     }
 
+    let record = match &request.setup {
+        Some(setup) => Some(record_check(setup, list_identities(&clients, client_list.as_ref()), shell).await?),
+        None => None,
+    };
+
     let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
@@ -180,7 +196,11 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         let options =
             PlanOptions { name: args.name.clone(), at_once: args.at_once, restart_minutes: args.restart_minutes };
         let mut report = MigrationReport::of_check(request, &results, &options);
-        if args.rehearse.unwrap_or(!results.is_large()) && check_summary.blockers == 0 {
+        if let Some(record) = &record {
+            report.add_record(record);
+        }
+        let can_rehearse = check_summary.blockers == 0 && !is_half_way;
+        if can_rehearse && args.rehearse.unwrap_or(!results.is_large()) {
             report.rehearsal = rehearse(&results, shell).await?;
         }
 
@@ -189,22 +209,50 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         if let Some(rehearsal) = &report.rehearsal {
             rehearsal.refuse_differences()?;
             shell.print_line("the migration and the way back were rehearsed on a copy in memory, and nothing was lost");
-        } else if check_summary.blockers == 0 {
+        } else if can_rehearse {
             shell.print_line("the migration was not rehearsed: --rehearse true does that");
         }
         shell.print_line(written);
         outcome = outcome.field("plan", &report.plan).field("rehearsal", &report.rehearsal);
     }
 
+    if is_half_way {
+        shell.print_line("this folder's migration is under way, so only the brokers in ZooKeeper mode were inspected");
+    }
     if let Err(failure) = check_summary.refuse_blockers() {
         return Err(failure.fields(outcome.into_fields().unwrap_or_default()));
     }
-    let next = if has_setup {
+    let next = if is_half_way {
+        "next: `zk2kraft status` shows all brokers and the clients, and `zk2kraft migrate --dry-run` checks the next stage"
+    } else if has_setup {
         "next: zk2kraft migrate --trial; or without --trial, when you are ready to migrate"
     } else {
         "no host was inspected, and there was no search for clients that Kafka 4 refuses: after `zk2kraft init`, `check` does both"
     };
     Ok(outcome.add_line(check_summary.summary).add_line(next))
+}
+
+/// Adds these clients and the accepted risks to the record of the migration, and returns it.
+async fn record_check(
+    setup: &MigrationSetup,
+    clients: Vec<ClientIdentity>,
+    shell: &Shell,
+) -> Result<MigrationRecord, Failure> {
+    let ports = MachinePorts::new(setup, InterruptSignal::never(), shell);
+    let rollout = ports.begin(RolloutOptions::default());
+    rollout.record_check(clients).await
+}
+
+/// The clients that the record must not forget. Software without a name includes the brokers themselves.
+fn list_identities(inventory: &ClientInventory, list: Option<&ClientList>) -> Vec<ClientIdentity> {
+    let named = inventory.software.iter().filter(|entry| entry.software.is_named());
+    let mut identities = Vec::from_iter(named.map(|entry| ClientIdentity::Software(entry.software.clone())));
+    let listed = list.into_iter().flat_map(|list| &list.clients);
+    for client in listed.filter(|client| client.origin == ConnectionOrigin::Client) {
+        let SeenClient { software, user, address, .. } = client.seen.clone();
+        identities.push(ClientIdentity::Listed { software, user, address: address.to_string() });
+    }
+    identities
 }
 
 /// Rehearses the migration in memory; `None` if the metadata can't be copied.
@@ -272,6 +320,44 @@ mod tests {
         assert!(can_go(&HoldSearch::default()));
         assert!(!can_go(&HoldSearch { unjudged: ["a".to_owned()].into(), ..HoldSearch::default() }));
         assert!(!can_go(&HoldSearch { holds: ["a".to_owned()].into(), ..HoldSearch::default() }));
+    }
+
+    #[test]
+    fn the_record_gets_named_software_and_no_connection_of_the_cluster_itself() {
+        let software = |name: &str| checks::ClientSoftware {
+            listener: "L".to_owned(),
+            name: name.to_owned(),
+            version: "1".to_owned(),
+        };
+        let entry =
+            |name: &str| checks::SoftwareEntry { software: software(name), connections: 1, outlook: String::new() };
+        let listed = |origin: ConnectionOrigin| checks::ListedClient {
+            seen: SeenClient {
+                software: software("unknown"),
+                user: format!("{origin:?}"),
+                address: [10, 0, 0, 7].into(),
+                client_id: String::new(),
+                last_seen_ms: 0,
+            },
+            brokers: [1].into(),
+            origin,
+            is_refused: false,
+            outlook: String::new(),
+        };
+        let inventory =
+            ClientInventory { software: vec![entry("kcat"), entry("unknown")], ..ClientInventory::default() };
+        let origins = [ConnectionOrigin::Client, ConnectionOrigin::Broker, ConnectionOrigin::Zk2kraft];
+        let list = ClientList { clients: origins.map(listed).into(), ..ClientList::default() };
+
+        let expected = [
+            ClientIdentity::Software(software("kcat")),
+            ClientIdentity::Listed {
+                software: software("unknown"),
+                user: "Client".to_owned(),
+                address: "10.0.0.7".to_owned(),
+            },
+        ];
+        assert_eq!(list_identities(&inventory, Some(&list)), expected);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::directory;
 use super::rollback::RoleReturnArgs;
-use crate::cli::ZooKeeperArgs;
+use crate::cli::{AcceptArgs, ZooKeeperArgs};
 
 /// How to migrate again after a rollback.
 const RETRY_HINT: &str = "if the brokers have migration settings, a new migration needs new data directories";
@@ -33,6 +33,8 @@ pub struct ControllerRollbackArgs {
 
     #[command(flatten)]
     role_return: RoleReturnArgs,
+    #[command(flatten)]
+    accept: AcceptArgs,
 }
 
 pub(crate) async fn run(
@@ -41,7 +43,7 @@ pub(crate) async fn run(
     shell: &Shell,
 ) -> VerbResult {
     let attempt = async |despite_brokers| give_role_back(&args, despite_brokers, interceptor.clone(), shell).await;
-    let report = give_role_back_as_accepted(&args.role_return.accept.flag_only(), attempt).await?;
+    let report = give_role_back_as_accepted(&args.accept.flag_only(), attempt).await?;
     conclude(&report, &format_recheck_command(&args.data_dir, &args.zookeeper, &report), shell)
 }
 

@@ -9,12 +9,12 @@ use metadata_core::id::NodeId;
 use rollout::{RolloutOptions, StageName};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-use crate::cli::AcceptArgs;
+use crate::cli::RecordedAcceptArgs;
 use crate::ports::MachinePorts;
 
 #[derive(clap::Args)]
 pub struct MigrateArgs {
-    /// Stop once this stage is done: controllers, takeover, brokers, finalize, hand-over or finish; on some clusters
+    /// Stop once this stage is done: controllers, takeover, brokers, finalize, hand-over, clean-up or finish; on some clusters
     /// also migration-mode
     #[arg(long, hide_possible_values = true, value_name = "STAGE", default_value = "finish", value_parser = parse_stage())]
     until: StageName,
@@ -24,7 +24,7 @@ pub struct MigrateArgs {
     /// Check the next stage, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask before the takeover or the point of no return, and don't stop after the first broker; required if standard input is not a terminal
+    /// Don't ask before the takeover, the point of no return or the raising of the features, and don't stop after the first broker; required if standard input is not a terminal
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -50,7 +50,7 @@ struct RestartArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
     within: u64,
     #[command(flatten)]
-    accept: AcceptArgs,
+    accept: RecordedAcceptArgs,
 }
 
 impl RestartArgs {

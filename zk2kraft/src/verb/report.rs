@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use checks::group_findings;
-use diagnostics::run_blocking;
+use diagnostics::{Failure, run_blocking};
 use planning::report::{MigrationReport, page};
 use preflight::{mention_accepted_risks, summarize_by_severity};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
@@ -22,6 +22,11 @@ pub struct ReportArgs {
     #[arg(long, value_name = "FILE", num_args = 1..)]
     audit_log: Vec<PathBuf>,
 
+    /// A copy of record.json from the folder of the migration: it has the trials, the attempts, the acceptances and the
+    /// clients
+    #[arg(long, value_name = "FILE")]
+    record: Option<PathBuf>,
+
     /// What you call the cluster, for the heading of the page
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -35,9 +40,15 @@ pub struct ReportArgs {
 }
 
 pub(crate) async fn run(args: ReportArgs, shell: &Shell) -> VerbResult {
-    let ReportArgs { data_dir, audit_log, name, accept, to } = args;
+    let ReportArgs { data_dir, audit_log, record, name, accept, to } = args;
     let output = OutputTarget::begin(&to, shell)?;
-    let reading = move || MigrationReport::of_directory(&data_dir, &audit_log, accept.flag_only());
+    let reading = move || -> Result<MigrationReport, Failure> {
+        let mut report = MigrationReport::of_directory(&data_dir, &audit_log, accept.flag_only())?;
+        if let Some(file) = &record {
+            report.add_record_file(file)?;
+        }
+        Ok(report)
+    };
     let mut report =
         InterruptSignal::listen()?.run_unless_requested(run_blocking("the log was not read", reading)).await?;
     report.name = name;

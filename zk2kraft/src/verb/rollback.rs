@@ -6,7 +6,7 @@ use deployment::setup::MigrationSetup;
 use rollout::RolloutOptions;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-use crate::cli::AcceptArgs;
+use crate::cli::RecordedAcceptArgs;
 use crate::ports::MachinePorts;
 
 /// The flags that `rollback` and `controller rollback` share.
@@ -19,15 +19,14 @@ pub(super) struct RoleReturnArgs {
     /// How long to wait for the live brokers to elect a controller, in seconds (at most an hour)
     #[arg(long, default_value_t = 30, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(0..=3600))]
     pub(super) election_seconds: u64,
-
-    #[command(flatten)]
-    pub(super) accept: AcceptArgs,
 }
 
 #[derive(clap::Args)]
 pub struct RollbackArgs {
     #[command(flatten)]
     role_return: RoleReturnArgs,
+    #[command(flatten)]
+    accept: RecordedAcceptArgs,
     /// How long a broker may take, in seconds, until it is back and everything is in sync
     #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
     within: u64,
@@ -37,8 +36,8 @@ pub struct RollbackArgs {
 }
 
 pub(crate) async fn run(args: RollbackArgs, shell: &Shell) -> VerbResult {
-    let RoleReturnArgs { dry_run, election_seconds, accept } = args.role_return;
-    let setup = accept.add_to(MigrationSetup::require()?);
+    let RoleReturnArgs { dry_run, election_seconds } = args.role_return;
+    let setup = args.accept.add_to(MigrationSetup::require()?);
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,

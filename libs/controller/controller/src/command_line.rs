@@ -60,6 +60,7 @@ impl<'a> FolderMigration<'a> {
     pub fn begin<'b>(&'b self, mut options: RolloutOptions, console: &'b dyn OperatorConsole) -> Rollout<'b> {
         let file = &self.setup.file;
         options.restarts.accepted.clone_from(&file.accept);
+        options.acceptances.clone_from(&file.acceptances);
         let release = match &file.statefulset {
             Some(statefulset) => &statefulset.image,
             None => &file.brokers.release,

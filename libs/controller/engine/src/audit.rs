@@ -96,11 +96,14 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         | ControlRequest::Health
         | ControlRequest::CheckTakeover { .. }
         | ControlRequest::CheckFinalize { .. }
+        | ControlRequest::CheckRollback
         | ControlRequest::Roll(_)
         | ControlRequest::ReturnPermits { .. }
         | ControlRequest::ReserveRestart { .. }
         | ControlRequest::RenewPermits { .. }
         | ControlRequest::BeforeRestart { .. }
+        | ControlRequest::ReadRecord { .. }
+        | ControlRequest::WriteRecord { .. }
         | ControlRequest::Verify { show_secrets: false, .. }
         | ControlRequest::Rollback { dry_run: true, .. }
         | ControlRequest::HandOver { dry_run: true, .. } => return None,

@@ -129,7 +129,7 @@ impl EndConditions {
 
         // Checked last, because a broker may have written a harmful setting since the last permit was granted, or while
         // the brokers were being queried above.
-        let restart_blockers = settings.find_restart_blockers(&self.log.image(), self.store.held_back());
+        let restart_blockers = settings.find_restart_blockers(&self.log.image(), self.store.held_back(), accepted);
         found.texts.extend(describe_findings(&restart_blockers));
         found
     }

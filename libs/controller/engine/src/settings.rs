@@ -95,6 +95,8 @@ struct SettingsComparison {
     /// What would have blocked the takeover, such as a broker that keeps failing to answer.
     objections: Vec<Finding>,
     protocols: BTreeMap<NodeId, ProtocolVersion>,
+    /// The settings of the brokers that run Kafka 2.8, whose files may have quotas.
+    of_kafka_2: BTreeMap<NodeId, BrokerSettings>,
 }
 
 impl SettingsCheck {
@@ -199,9 +201,16 @@ impl SettingsCheck {
 
     /// Finds the metadata that would keep a broker from starting in KRaft mode, or that it would lose there. Brokers in
     /// ZooKeeper mode can write such metadata at any time.
-    pub(crate) fn find_restart_blockers(&self, image: &MetadataImage, held_back: Vec<ImportProblem>) -> Vec<Finding> {
+    pub(crate) fn find_restart_blockers(
+        &self,
+        image: &MetadataImage,
+        held_back: Vec<ImportProblem>,
+        accepted: &AcceptedFindings,
+    ) -> Vec<Finding> {
         let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
         facts.zookeeper.problems = held_back;
+        facts.accepted.clone_from(accepted);
+        facts.brokers.settings = self.last_comparison.lock().of_kafka_2.clone();
         facts.controllers.target = self.controller_facts.target;
         let on_zookeeper = list_running_brokers(image).filter(|(_, broker)| mode_of(broker) != BrokerMode::KRaft);
         facts.brokers.running = on_zookeeper.map(|(id, _)| id).collect();
@@ -289,7 +298,10 @@ impl SettingsCheck {
                 tracing::warn!("{sentence}");
             }
         }
-        *last = SettingsComparison { differences: differences.clone(), objections, protocols: facts.brokers.protocols };
+        let protocols = facts.brokers.protocols;
+        let mut of_kafka_2 = facts.brokers.settings;
+        of_kafka_2.retain(|_, settings| settings.release == Some(BrokerRelease::V2_8));
+        *last = SettingsComparison { differences: differences.clone(), objections, protocols, of_kafka_2 };
         differences
     }
 

@@ -2,6 +2,8 @@
 
 #![cfg(test)]
 
+mod pages;
+
 use kafka_config::SecurityProtocol;
 use planning::plan::*;
 use restart_control::roll::RestartSchedule;
@@ -26,7 +28,7 @@ fn in_migration_mode() -> RunbookFacts {
 
 #[test]
 fn the_night_is_as_long_as_its_restarts() {
-    for (known, time) in [(known(), "51 min"), (in_migration_mode(), "2 h 6 min")] {
+    for (known, time) in [(known(), "1 h 16 min"), (in_migration_mode(), "2 h 31 min")] {
         assert_eq!(format_minutes(Runbook::of(&known).steps.iter().map(|step| step.minutes).sum()), time);
     }
 }
@@ -66,7 +68,8 @@ fn with_an_authorizer_the_plan_names_the_retry_jar_or_what_clients_pay_without_i
         let mut file = deployment::setup::example_file();
         file.brokers.forbid_agent = is_forbidden;
         let choices = OperatorChoices { file: Some(file), ..known().choices };
-        let last = Runbook::of(&RunbookFacts { choices, has_authorizer, ..known() }).steps.pop().unwrap();
+        let steps = Runbook::of(&RunbookFacts { choices, has_authorizer, ..known() }).steps;
+        let last = steps.iter().find(|step| step.command.contains("clean-up")).unwrap();
         let named = [last.what.contains("retry jar"), last.clients.contains("UNKNOWN_SERVER_ERROR")];
         assert_eq!(named, expected, "{last:#?}");
     }

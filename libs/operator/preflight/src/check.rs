@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use checks::{BrokerFile, ClusterFacts, ControllerFacts, FactSource, Finding, ForwardingFacts, MigrationProcedure};
+use checks::{
+    BrokerFile, BrokerMode, ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, Finding, ForwardingFacts,
+    MigrationProcedure,
+};
+use control_protocol::{BrokerModes, RegisteredMode};
 use controller_engine::cluster_check::{self, CheckedCluster, OpenCheck};
 use controller_engine::{describe_controllers, read_client_security};
 use deployment::forwarding::take_census;
@@ -39,6 +43,8 @@ pub struct CheckRequest {
     pub accepted: AcceptedFindings,
     /// Whether to attach the forwarding agent to the brokers of `setup`, and ask it for their clients.
     pub lists_clients: bool,
+    /// The brokers as the controllers of `setup` report them, if those say that they are in charge.
+    pub own_migration: Option<BrokerModes>,
 }
 
 /// Gathers the facts, and applies every rule.
@@ -75,7 +81,9 @@ pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failu
     {
         check.cluster.facts.brokers.census = take_census(setup, &check.cluster.facts).await;
     }
-    let CheckedCluster { findings, cluster } = check.finish().await;
+    request.add_migrated_brokers(&mut check.cluster.facts);
+    let CheckedCluster { mut findings, cluster } = check.finish().await;
+    request.drop_own_migration(&mut findings, &cluster.facts);
 
     let has_file = request.zookeeper.config_file.is_some();
     let (findings, deferred) = defer_file_findings(findings, has_file);
@@ -165,6 +173,31 @@ impl CheckRequest {
     /// Whether the brokers will get migration settings before the takeover.
     pub fn uses_migration_mode(&self) -> bool {
         self.setup.as_ref().is_some_and(|setup| setup.file.brokers.migration_mode)
+    }
+
+    /// Whether the controllers of `setup` are in charge, by their own word and by ZooKeeper's.
+    pub fn is_half_way(&self, facts: &ClusterFacts) -> bool {
+        let Some(ControllerRoleHolder::KRaft(id)) = &facts.zookeeper.traces.role else { return false };
+        self.own_migration.is_some() && facts.controllers.ids.contains(id)
+    }
+
+    /// A broker in KRaft mode is not registered in ZooKeeper, so the rules would take it for absent.
+    fn add_migrated_brokers(&self, facts: &mut ClusterFacts) {
+        if !self.is_half_way(facts) {
+            return;
+        }
+        for id in self.own_migration.iter().flat_map(|modes| modes.list(|mode| mode == RegisteredMode::InKraftMode)) {
+            if facts.brokers.running.insert(id) {
+                facts.brokers.modes.insert(id, BrokerMode::KRaft);
+            }
+        }
+    }
+
+    /// A migration is not a finding against itself.
+    fn drop_own_migration(&self, findings: &mut Vec<Finding>, facts: &ClusterFacts) {
+        if self.is_half_way(facts) {
+            findings.retain(|finding| finding.code != Code::MigrationUnderWay);
+        }
     }
 
     /// Gathers only what ZooKeeper and the brokers say, without inspecting any machine.
@@ -272,6 +305,25 @@ mod tests {
         file.brokers.forbid_agent = true;
         assert!(require_agent_allowed(Some(&file)).is_err());
         assert!(require_agent_allowed(None).is_err());
+    }
+
+    #[test]
+    fn only_the_migration_of_another_quorum_is_a_finding() {
+        let modes = [(NodeId(1), RegisteredMode::InKraftMode), (NodeId(2), RegisteredMode::FencedInKraftMode)];
+        for (are_ours_in_charge, holder, is_own) in [(true, 3000, true), (true, 9000, false), (false, 3000, false)] {
+            let own_migration = if are_ours_in_charge { Some(BrokerModes::from_iter(modes)) } else { None };
+            let request = CheckRequest { own_migration, ..CheckRequest::default() };
+            let mut facts = ClusterFacts::default();
+            facts.controllers.ids = USUAL_CONTROLLER_IDS.into();
+            facts.zookeeper.traces.role = Some(ControllerRoleHolder::KRaft(NodeId(holder)));
+
+            request.add_migrated_brokers(&mut facts);
+            let mut findings = checks::check_all(&facts);
+            request.drop_own_migration(&mut findings, &facts);
+            assert_eq!(findings.iter().all(|finding| finding.code != Code::MigrationUnderWay), is_own, "{holder}");
+            let running = if is_own { vec![NodeId(1)] } else { Vec::new() };
+            assert_eq!(Vec::from_iter(facts.brokers.running), running, "{holder}");
+        }
     }
 
     #[test]

@@ -164,12 +164,14 @@ pub async fn write_setup(
     let mut draft = ControllerDraft::of(&machine.config, &jaas);
 
     let mut file = MigrationFile {
+        name: None,
         build: Some(control_protocol::ProgramBuild::own().clone()),
         cluster: String::new(),
         zookeeper: request.zookeeper.or(zookeeper_on_broker_host.clone()).unwrap_or_else(|| zookeeper.to_owned()),
         reach: request.reach,
         restarts_by_operator: request.restarts_by_operator,
         accept: Default::default(),
+        acceptances: Vec::new(),
         controllers: ControllersSection::with_defaults(
             request.controllers,
             FIRST_ID,

@@ -53,7 +53,7 @@ impl ClusterInspector for SetupInspector<'_> {
 
     async fn check(&self) -> Result<CheckOutcome, Failure> {
         let results = check_cluster(&CheckRequest::of_setup(self.setup).await?).await?;
-        let mut outcome = describe_outcome(&results);
+        let mut outcome = describe_outcome(&results, CheckSummary::for_folder(&results, &self.setup.folder));
         outcome.lines.extend(save_remedies(&results.findings));
         Ok(outcome)
     }
@@ -101,7 +101,8 @@ impl ClusterInspector for FileInspector {
         let blockers = Vec::from_iter(findings.iter().filter(|finding| finding.severity == Severity::Blocker).cloned());
         checks::refuse(&blockers, "this cluster can't be migrated yet")?;
         let zookeeper = reader.zookeeper;
-        Ok(describe_outcome(&CheckResults { zookeeper, cluster, findings, changes: Vec::new(), deferred: [].into() }))
+        let results = CheckResults { zookeeper, cluster, findings, changes: Vec::new(), deferred: [].into() };
+        Ok(describe_outcome(&results, CheckSummary::of(&results)))
     }
 
     async fn save_installation(&self) -> Result<String, Failure> {
@@ -159,8 +160,7 @@ fn assess_health(facts: &ClusterFacts) -> ZooKeeperHealth {
     health
 }
 
-fn describe_outcome(results: &CheckResults) -> CheckOutcome {
-    let report = CheckSummary::of(results);
+fn describe_outcome(results: &CheckResults, report: CheckSummary) -> CheckOutcome {
     let summary = report.refuse_blockers().map(|()| report.summary.clone());
     let has_relayed_brokers = !checks::list_relayed_brokers(&results.cluster.facts).is_empty();
     CheckOutcome { summary, lines: report.lines, is_large: results.is_large(), has_relayed_brokers }

@@ -26,6 +26,7 @@ mod remaining_steps;
 mod remains;
 mod replicas;
 mod second_reading;
+mod shown_warnings;
 mod summary;
 #[cfg(test)]
 mod tests;

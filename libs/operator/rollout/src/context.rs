@@ -17,6 +17,7 @@ use crate::port::timed::{BULK_WORK, TimedPort};
 use crate::port::{
     ActiveController, BrokerServers, CheckOutcome, ClusterInspector, ControllerServers, OperatorConsole,
 };
+use crate::record::{GivenAcceptance, RecordKeeper};
 use crate::shown_verdicts::ShownVerdicts;
 use crate::waits::WaitTracker;
 
@@ -59,6 +60,8 @@ pub struct RolloutOptions {
     pub is_confirmed: bool,
     /// Which brokers are restarted, how many at the same time, and what is accepted. Its direction is ignored.
     pub restarts: RollQuestion,
+    /// Where the acceptances in `restarts` come from, and their reasons.
+    pub acceptances: Vec<GivenAcceptance>,
     /// How long a broker may take until it is back and everything is in sync.
     pub within: Duration,
     /// For a trial of the takeover: how many seconds the controllers stay in charge.
@@ -77,6 +80,7 @@ impl Default for RolloutOptions {
         Self {
             is_confirmed: false,
             restarts: RollQuestion::default(),
+            acceptances: Vec::new(),
             within: Duration::from_secs(1800),
             trial_seconds: None,
             lost_logs: Vec::new(),
@@ -115,6 +119,7 @@ pub struct Rollout<'a> {
     passed_check: RefCell<Option<CheckOutcome>>,
     restarted: RefCell<Vec<NodeId>>,
     pub(crate) verdicts: RefCell<ShownVerdicts>,
+    pub(crate) record: RecordKeeper,
     /// The last order to forward that this run has given to each broker. A restart clears its entry.
     pub(crate) agent_attempts: RefCell<BTreeMap<NodeId, AgentAttempt>>,
 }
@@ -134,6 +139,7 @@ impl<'a> Rollout<'a> {
             passed_check: RefCell::default(),
             restarted: RefCell::default(),
             verdicts: RefCell::default(),
+            record: RecordKeeper::default(),
             agent_attempts: RefCell::default(),
         }
     }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::config_file::ConfigFile;
 use crate::port::{
-    AgentStop, BrokerServers, ControllerServers, DataDirState, SwitchOrder, SwitchOutcome, SwitchTarget,
+    AgentStop, BrokerServers, ControllerServers, DataDirState, ReturnTrial, SwitchOrder, SwitchOutcome, SwitchTarget,
 };
 
 /// The broker of every case. It runs on ZooKeeper at the beginning.
@@ -51,6 +51,8 @@ pub trait MachineProbe: BrokerProbe {
     fn controllers(&self) -> &dyn ControllerServers;
     /// Marks the data directory as handed over to Kafka's controller, as our controller would.
     fn hand_over(&self);
+    /// Makes the ZooKeeper at the broker's own address refuse sessions, as a member outside its quorum does.
+    fn sicken_zookeeper(&self);
 }
 
 /// Makes a test of each case. `$run` is a function that calls its argument with a new [`MachineProbe`], on a runtime.
@@ -67,6 +69,7 @@ macro_rules! contract_tests {
             $run,
             a_broker_goes_to_kraft_mode_and_back_without_a_trace,
             a_repeated_switch_keeps_both_copies,
+            a_trial_of_the_way_back_changes_nothing,
             a_late_or_outdated_order_stops_no_broker
         );
     };
@@ -84,6 +87,7 @@ macro_rules! contract_tests {
         $crate::contract_tests!(
             $run,
             migration_settings_come_and_go_without_a_trace,
+            a_trial_of_the_way_back_refuses_what_the_switch_refuses,
             an_agent_that_is_not_there_can_be_switched_off,
             a_log_is_not_removed_under_its_controller,
             kafka_gets_a_directory_only_after_the_hand_over
@@ -175,6 +179,32 @@ pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn Br
     brokers.tidy_up_after_rollback(BROKER).await?;
     assert_eq!(brokers.read_state(BROKER).await?, before);
     Ok(())
+}
+
+/// A trial of a healthy broker is never a refusal, although it may have no result, and the switch still works afterwards.
+pub async fn a_trial_of_the_way_back_changes_nothing(probe: &dyn BrokerProbe) -> Result<(), Failure> {
+    let order = order_kraft_mode(probe).await?;
+    switch(probe, &order).await?;
+    let back = reverse(&order, SwitchTarget::ZooKeeperMode);
+    let before = probe.brokers().read_state(BROKER).await?;
+
+    let trial = probe.brokers().try_return(BROKER, &back).await;
+    assert!(!matches!(trial, Ok(ReturnTrial::Refused(_))), "{trial:?}");
+    assert_eq!((probe.brokers().read_state(BROKER).await?, probe.count_stops()), (before, 1));
+    switch(probe, &back).await
+}
+
+/// Both ask the broker's own ZooKeeper.
+pub async fn a_trial_of_the_way_back_refuses_what_the_switch_refuses(probe: &dyn MachineProbe) -> Result<(), Failure> {
+    let order = order_kraft_mode(probe).await?;
+    switch(probe, &order).await?;
+    let back = reverse(&order, SwitchTarget::ZooKeeperMode);
+    assert!(matches!(probe.brokers().try_return(BROKER, &back).await?, ReturnTrial::Passed { .. }));
+
+    probe.sicken_zookeeper();
+    let trial = probe.brokers().try_return(BROKER, &back).await?;
+    assert!(matches!(&trial, ReturnTrial::Refused(refusal) if refusal.has_code("OLD_LAUNCH_FAILS:1")), "{trial:?}");
+    expect_refusal(probe, &back).await
 }
 
 /// Adding and removing the migration settings leaves the broker on its old release.

@@ -5,6 +5,7 @@ use diagnostics::Failure;
 use tokio::time::sleep;
 
 use crate::port::timed::BULK_WORK;
+use crate::record::MigrationStep;
 use crate::stages::{MigrationStage, StageResult, list_stages};
 use crate::waits::POLL_INTERVAL;
 use crate::{ClusterSurvey, Rollout, StageName};
@@ -46,12 +47,14 @@ impl Rollout<'_> {
                 self.mend_forwarding(&survey).await?;
                 survey.lacking_agent = self.list_lacking_agent(&survey.controllers);
             }
-        } else if survey.stage() == Some(StageName::Finish) {
+        } else if survey.stage() == Some(StageName::CleanUp) {
             self.run_unless_interrupted(self.update_after_hand_over(&survey)).await?;
         }
         if self.options.cancels_rollback && survey.direction() == RollDirection::Back {
             self.set_direction(RollDirection::Forward).await?;
             self.console.print_event("the rollback is cancelled");
+            self.note_step(MigrationStep::Cancellation, None);
+            self.share_record_or_warn().await;
             survey = self.survey().await;
         }
         if only_starts_controllers && survey.direction() == RollDirection::Back {
@@ -89,6 +92,11 @@ impl Rollout<'_> {
             if flow.is_break() {
                 break;
             }
+        }
+
+        // This is not a part of `finish`, because that is also done if the features were raised in another way, or never had to be.
+        if survey.stage().is_none() {
+            self.run_unless_interrupted(self.remove_record_copies()).await?;
         }
         Ok(survey)
     }

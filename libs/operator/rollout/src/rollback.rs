@@ -11,10 +11,11 @@ use crate::context::for_each_broker;
 use crate::forwarding::describe_unstopped_agent;
 use crate::port::timed::{QUERY, WORK};
 use crate::port::{AgentStop, BrokerState, DataDirState};
+use crate::record::MigrationStep;
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
-use crate::wording::{GO_BACK_BY_HAND, advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
+use crate::wording::{GO_BACK_BY_HAND, advise_on_leaving_behind, describe_unreadable_broker, refuse_all};
 use crate::{ClusterSurvey, ControllerSurvey, RollbackCompletion, Rollout};
 
 /// Whether the controllers must be started to learn what their logs contain. ZooKeeper alone can't show how far the
@@ -41,7 +42,7 @@ fn advise_without_majority(survey: &ClusterSurvey) -> NextStep {
 }
 
 impl Rollout<'_> {
-    /// Shows what a rollback would do, and changes nothing.
+    /// Shows what a rollback would do, tries the way back, and changes nothing.
     ///
     /// # Errors
     /// It would be refused, or that can't be known because no controller leads.
@@ -51,7 +52,13 @@ impl Rollout<'_> {
             return Err(Failure::blocked("no controller leads, so it is not known how far the migration is")
                 .next("without --dry-run the controllers are started first"));
         }
-        self.show_rollback_plan(&survey).map(drop)
+        self.show_rollback_plan(&survey)?;
+
+        let trial = async { Ok(self.try_way_back(&survey).await) };
+        let Some(outlook) = self.run_unless_interrupted(trial).await? else { return Ok(()) };
+        outlook.check()?;
+        self.console.print(&outlook.to_string());
+        Ok(())
     }
 
     /// Rolls back from wherever the cluster is, and removes zk2kraft's files and controllers. A final survey has
@@ -73,6 +80,7 @@ impl Rollout<'_> {
     async fn walk_backwards(&self) -> Result<(ClusterSurvey, BTreeMap<NodeId, Failure>), Failure> {
         let mut survey = self.run_unless_interrupted(self.turn_back()).await?;
         self.mend_forwarding(&survey).await?;
+        self.run_unless_interrupted(self.record_rollback(&survey)).await?;
         for stage in list_stages(&self.route).rev() {
             if stage.needs_undoing(&survey) {
                 let work = stage.undo(self, &survey);
@@ -91,6 +99,26 @@ impl Rollout<'_> {
             survey = self.survey().await;
         }
         Ok((survey, unstopped_agents))
+    }
+
+    /// Adds the rollback to the record, and puts that where the next attempt finds it. It is done first, because the controllers
+    /// stop as soon as they have given the role back, and this run may not live to see that. It never prevents a rollback.
+    async fn record_rollback(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
+        if survey.controllers.leader().is_none_or(|leader| leader.sealed) {
+            return Ok(());
+        }
+        self.record_clients_before_rollback(survey).await;
+        let record = self.copy_record();
+        let last_step =
+            record.list_events().into_iter().map(|event| event.step).rfind(|step| *step != MigrationStep::Build);
+        if survey.controllers.is_in_charge() && last_step != Some(MigrationStep::Rollback) {
+            self.note_step(MigrationStep::Rollback, None);
+        } else if last_step.is_none() {
+            // Nothing has happened that the next attempt would have to know.
+            return Ok(());
+        }
+        self.leave_record_on_machines().await;
+        Ok(())
     }
 
     /// Removes the watchers, and switches the agents off. That is due even without a takeover, because `check` may have
@@ -119,7 +147,7 @@ impl Rollout<'_> {
         Ok(survey)
     }
 
-    fn plan_rollback(&self, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
+    pub(crate) fn plan_rollback(&self, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         let mut lines = Vec::new();
         for stage in list_stages(&self.route).rev() {
             lines.extend(stage.plan_undoing(self, survey)?);
@@ -283,10 +311,7 @@ impl Rollout<'_> {
                     announce_left_behind(id);
                 }
                 Err(failure) => unfinished.push(
-                    failure
-                        .clone()
-                        .while_doing(format!("broker {id} can't be inspected"))
-                        .next(advise_on_absent_broker(*id))
+                    describe_unreadable_broker(*id, failure, is_registered(id))
                         .next(advise_on_leaving_behind(&[*id].into())),
                 ),
                 Ok(state) if is_unclean(state) && self.may_leave_behind(*id) && !is_registered(id) => {

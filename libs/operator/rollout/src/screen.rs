@@ -1,18 +1,23 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::roll::{RollDirection, RollPlace};
+use control_protocol::roll::RollDirection;
 use control_protocol::{ProgramBuild, RegisteredMode, StatusReport};
-use diagnostics::{Acceptance, Code, Failure, labelled_lines};
+use diagnostics::{Acceptance, AcceptedFindings, Code, Failure, labelled_lines};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
+use tokio::time::Instant;
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::{BrokerState, ControllerState, DataDirState};
+use crate::roll::{BrokerPhase, RollGoal, RollSituation, RollStep, WaitReason, plan_next_step};
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
-use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection, name_brokers_with_verb};
+use crate::wording::{
+    advise_on_replaced_file, advise_on_reverted_broker, describe_unreadable_broker, find_objection, name_brokers,
+    name_brokers_with_verb,
+};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout, StageName};
 
 /// The indentation of the lines below a stage.
@@ -22,13 +27,15 @@ const INDENT: &str = "        ";
 const FAULTS_MAX: usize = 3;
 
 impl Rollout<'_> {
-    /// The lines of the screen.
+    /// The lines of the screen, with each broker's phase and the next step of the rolling restart.
     pub fn describe(&self, survey: &ClusterSurvey) -> Vec<String> {
-        self.describe_towards(survey.direction(), survey)
+        self.describe_towards(survey.direction(), survey, &describe_roll(survey, self.accepted()))
     }
 
-    fn describe_towards(&self, direction: RollDirection, survey: &ClusterSurvey) -> Vec<String> {
-        render_screen(survey, direction, |id| self.controllers.call_locally(|port| port.name_log_command(id)))
+    fn describe_towards(&self, direction: RollDirection, survey: &ClusterSurvey, roll_lines: &[String]) -> Vec<String> {
+        render_screen(survey, direction, roll_lines, |id| {
+            self.controllers.call_locally(|port| port.name_log_command(id))
+        })
     }
 
     pub(crate) fn show(&self, survey: &ClusterSurvey) {
@@ -41,17 +48,22 @@ impl Rollout<'_> {
             return;
         }
         self.console.print("");
-        self.print_lines(&self.describe_towards(direction, survey));
+        self.print_lines(&self.describe_towards(direction, survey, &[]));
         self.console.print("");
     }
 }
 
 impl ClusterSurvey {
-    /// Whether the broker has finished starting in KRaft mode, or no report says otherwise. Before that it can't be
-    /// compared with its old process, because it has not opened its ports and log files yet. And if the old process was
-    /// killed, that may still be registered in ZooKeeper.
-    fn has_started_in_kraft_mode(&self, id: NodeId) -> bool {
-        self.roll().is_none_or(|roll| roll.place_of(id) == RollPlace::InKraftMode)
+    /// The brokers that have not finished starting in KRaft mode, if there is a report. They can't be compared with their
+    /// old processes, because they have not opened their ports and log files yet.
+    fn list_unstarted(&self) -> BTreeSet<NodeId> {
+        if self.roll().is_none() {
+            return BTreeSet::new();
+        }
+        let situation = RollSituation::of_survey(RollGoal::Kraft, self, &AcceptedFindings::default());
+        let mut phases = situation.list_phases(Instant::now());
+        phases.retain(|_, phase| !matches!(phase, BrokerPhase::Done | BrokerPhase::CatchingUp));
+        phases.into_keys().collect()
     }
 
     /// The codes of the screen's warnings, and of what the restarts wait for.
@@ -75,9 +87,10 @@ impl ClusterSurvey {
         codes.extend(self.roll().iter().flat_map(|roll| roll.list_obstacle_codes()));
         codes.extend(self.lacking_agent.iter().map(|id| Acceptance::new(Code::ClientsRelayed, id).to_string()));
 
+        let unstarted = self.list_unstarted();
         for (id, state) in self.seen_brokers() {
             let is_serving = self.roll().is_none_or(|roll| roll.place_of(id).is_serving());
-            let can_be_judged = self.has_started_in_kraft_mode(id) || is_serving && state.service_fault.is_some();
+            let can_be_judged = !unstarted.contains(&id) || is_serving && state.service_fault.is_some();
             if state.is_switched() && !state.is_switching && can_be_judged {
                 codes.extend(find_warning(id, state).iter().flat_map(Failure::list_codes));
             }
@@ -93,16 +106,67 @@ fn find_warning(id: NodeId, state: &BrokerState) -> Option<Failure> {
     find_objection(id, state).or_else(|| state.ignored_change.clone()).or_else(|| find_ignored_edits(state))
 }
 
-/// Renders the screen. In a rollback no stage is marked "now" or "next".
+/// The brokers in each phase, and what the rolling restart would do next. Empty unless one is due.
+fn describe_roll(survey: &ClusterSurvey, accepted: &AcceptedFindings) -> Vec<String> {
+    let goal = match (survey.direction(), survey.stage()) {
+        (RollDirection::Back, _) if survey.roll().is_some() => RollGoal::ZooKeeper,
+        (RollDirection::Forward, Some(StageName::Brokers)) if survey.roll().is_some() => RollGoal::Kraft,
+        (RollDirection::Forward, Some(StageName::MigrationMode)) if matches!(survey.health, Some(Ok(_))) => {
+            RollGoal::Migration
+        }
+        _ => return Vec::new(),
+    };
+    let situation = RollSituation::of_survey(goal, survey, accepted);
+    let phases = situation.list_phases(Instant::now());
+
+    let mut by_phase = BTreeMap::<BrokerPhase, Vec<NodeId>>::new();
+    for (id, phase) in &phases {
+        by_phase.entry(*phase).or_default().push(*id);
+    }
+    let mut lines =
+        Vec::from_iter(by_phase.iter().map(|(phase, ids)| format!("{}: {}", name_brokers(ids), phase.describe())));
+    if goal == RollGoal::Kraft {
+        lines.extend(survey.seen_brokers().filter_map(|(id, state)| advise_on_reverted_broker(id, state)));
+    }
+
+    let command = if goal == RollGoal::ZooKeeper { "`zk2kraft rollback`" } else { "`zk2kraft migrate`" };
+    match plan_next_step(&situation, &phases) {
+        Ok(RollStep::Restart(ids)) if ids.iter().all(|id| phases.get(id) == Some(&BrokerPhase::Down)) => {
+            lines.push(format!("{command} would first start {}", name_brokers(&ids)));
+        }
+        // The broker is not named, because a StatefulSet may dictate another one.
+        Ok(RollStep::Restart(_)) => lines.push(format!("{command} would restart the next broker")),
+        Ok(RollStep::Wait(reasons)) => {
+            let obstacles = survey.roll().map(|roll| roll.list_obstacles()).unwrap_or_default();
+            let is_shown_elsewhere = |reason: &WaitReason| match reason {
+                WaitReason::Cluster(obstacle) => obstacles.contains(obstacle),
+                WaitReason::PermitHeld { .. } => true,
+                _ => false,
+            };
+            lines.extend(reasons.iter().filter(|reason| !is_shown_elsewhere(reason)).map(ToString::to_string));
+            lines.push(format!("{command} would wait"));
+        }
+        Ok(_) => {}
+        Err(failure) => lines.push(format!("{command} would stop: {}", failure.what())),
+    }
+    lines
+}
+
+/// Renders the screen, with `roll_lines` below the stage that restarts brokers. In a rollback no stage is marked "now"
+/// or "next".
 fn render_screen(
     survey: &ClusterSurvey,
     direction: RollDirection,
+    roll_lines: &[String],
     name_log_command: impl Fn(NodeId) -> Option<String>,
 ) -> Vec<String> {
     let ClusterSurvey { route, controllers, .. } = survey;
     let current_stage = survey.stage();
     let way_back = match (current_stage, controllers.can_be_undone()) {
         (None, _) => "done",
+        _ if survey.features().is_some_and(crate::port::FeatureState::has_way_back) => {
+            "the way back to Kafka 3.9 is open"
+        }
         _ if survey.direction() == RollDirection::Back => "GOING BACK: `zk2kraft rollback` finishes that",
         (_, Some(true)) => "can be undone",
         (_, Some(false)) => "can't be undone",
@@ -137,6 +201,10 @@ fn render_screen(
                 let faults = roll.clients.faults.iter().take(FAULTS_MAX);
                 lines.extend(faults.map(|fault| format!("{INDENT}HARMED: {}", fault.cause)));
             }
+        }
+        let rolling_stage = if survey.roll().is_some() { StageName::Brokers } else { StageName::MigrationMode };
+        if stage.name() == rolling_stage {
+            lines.extend(roll_lines.iter().map(|line| format!("{INDENT}{line}")));
         }
     }
 
@@ -187,13 +255,17 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
     if let Some(Err(failure)) = &survey.zookeeper {
         warnings.push(failure.to_string());
     }
+    let unstarted = survey.list_unstarted();
     for (id, state) in &survey.brokers {
         match state {
-            Ok(state) => warnings.extend(describe_broker_trouble(survey, *id, state)),
-            Err(failure) => warnings.push(format!(
-                "broker {id} can't be inspected: {failure}\n  next: {}",
-                advise_on_absent_broker(*id).text
-            )),
+            Ok(state) => warnings.extend(describe_broker_trouble(survey, *id, state, !unstarted.contains(id))),
+            Err(failure) => {
+                warnings.push(describe_with_remedies(&describe_unreadable_broker(
+                    *id,
+                    failure,
+                    survey.has_session(*id),
+                )));
+            }
         }
     }
     if !survey.lacking_agent.is_empty() {
@@ -208,7 +280,12 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
     warnings
 }
 
-fn describe_broker_trouble(survey: &ClusterSurvey, id: NodeId, state: &BrokerState) -> Option<String> {
+fn describe_broker_trouble(
+    survey: &ClusterSurvey,
+    id: NodeId,
+    state: &BrokerState,
+    has_started: bool,
+) -> Option<String> {
     if state.is_switching {
         return None;
     }
@@ -233,7 +310,7 @@ fn describe_broker_trouble(survey: &ClusterSurvey, id: NodeId, state: &BrokerSta
     if survey.roll.is_none() && is_fenced {
         return Some(format!("broker {id} has a process, but is not in the cluster"));
     }
-    if state.is_switched() && survey.has_started_in_kraft_mode(id) {
+    if state.is_switched() && has_started {
         return find_warning(id, state).as_ref().map(describe_with_remedies);
     }
     None
@@ -280,9 +357,10 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use control_protocol::RegisteredMode::{FencedInKraftMode, InKraftMode, OnZooKeeper};
-    use control_protocol::roll::{RollObstacle, RollReport};
+    use control_protocol::roll::{RollObstacle, RollPlace, RollReport};
 
     use super::*;
+    use crate::broker_file::ConfigFile;
     use crate::survey::tests::{copy, survey};
 
     #[test]
@@ -296,7 +374,7 @@ mod tests {
         let roll =
             RollReport { cluster_obstacles: vec![RollObstacle::BrokerFenced(NodeId(2))], ..RollReport::default() };
         assert_eq!(
-            render_screen(&ClusterSurvey { roll: Some(Ok(roll)), ..survey }, RollDirection::Forward, |id| Some(
+            render_screen(&ClusterSurvey { roll: Some(Ok(roll)), ..survey }, RollDirection::Forward, &[], |id| Some(
                 format!("journalctl --unit zk2kraft-{id}")
             )),
             [
@@ -307,11 +385,59 @@ mod tests {
                 "        broker 2 is not back yet",
                 "next  finalize     asks first; can't be undone",
                 "      hand-over    Kafka's own controllers take the place of ours",
-                "      finish       raises metadata.version, and removes zk2kraft",
+                "      clean-up     writes the report and the runbook, and removes zk2kraft",
+                "      finish       asks first; raises Kafka's features",
                 "on c3 `journalctl --unit zk2kraft-3002` says why it is down; `zk2kraft migrate` starts it",
                 "ZooKeeper is up to date",
             ]
         );
+    }
+
+    /// The screen, the last line and the refusal before `finalize`, with this broker 1 alone.
+    fn describe_everywhere(mode: RegisteredMode, place: RollPlace, state: Result<BrokerState, Failure>) -> [String; 3] {
+        let mut report = RollReport::default();
+        report.broker_mut(NodeId(1)).place = place;
+        report.next_group = report.list(RollPlace::is_remaining);
+        let survey = survey("LFF", |status| {
+            copy(status, &[], &[]);
+            status.modes = [(NodeId(1), mode)].into_iter().collect();
+        });
+        let survey = ClusterSurvey { roll: Some(Ok(report)), brokers: [(NodeId(1), state)].into(), ..survey };
+        let roll_lines = describe_roll(&survey, &AcceptedFindings::default());
+        [
+            render_screen(&survey, RollDirection::Forward, &roll_lines, |_| None).join("\n"),
+            survey.summarize().to_string(),
+            format!("{:#}", survey.require_brokers_in_kraft_mode().unwrap_err()),
+        ]
+    }
+
+    #[test]
+    fn a_broker_that_was_added_is_to_be_listed_and_not_retired() {
+        let unlisted = Failure::failed("zk2kraft.toml names no machine for it").next("add it under [brokers.hosts]");
+        for (mode, place) in [(OnZooKeeper, RollPlace::OnZooKeeper), (InKraftMode, RollPlace::InKraftMode)] {
+            for text in describe_everywhere(mode, place, Err(unlisted.clone())) {
+                assert!(text.contains("[brokers.hosts]") && !text.contains("retire"), "{text}");
+            }
+        }
+        for text in describe_everywhere(FencedInKraftMode, RollPlace::FencedInKraftMode, Err(unlisted)) {
+            assert!(text.contains("zk2kraft retire --broker 1"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_broker_that_a_tool_has_put_back_is_not_retired() {
+        let state =
+            BrokerState { zookeeper_file: Some(ConfigFile::default()), is_running: true, ..BrokerState::default() };
+        for (mode, place, phase) in [
+            (OnZooKeeper, RollPlace::OnZooKeeper, "broker 1: to be restarted"),
+            (FencedInKraftMode, RollPlace::FencedInKraftMode, "broker 1: not back yet"),
+        ] {
+            let texts = describe_everywhere(mode, place, Ok(state.clone()));
+            assert!(!texts.concat().contains("retire"), "{texts:?}");
+            let [screen, _, refusal] = texts;
+            assert!(screen.contains(phase) && screen.contains("Argo CD"), "{screen}");
+            assert!(refusal.contains("Argo CD"), "{refusal}");
+        }
     }
 
     #[test]
@@ -325,9 +451,9 @@ mod tests {
     fn the_way_back_shows_what_there_is_to_undo() {
         let survey = survey("LFF", |status| copy(status, &[1], &[2]));
         assert_eq!(
-            render_screen(&survey, RollDirection::Back, |_| None)[1..4].join("\n"),
+            render_screen(&survey, RollDirection::Back, &[], |_| None)[1..4].join("\n"),
             "done  controllers  c1 (leads), c2, c3\ndone  takeover\nbegun brokers      ##########..........  1 of 2"
         );
-        assert!(!render_screen(&survey, RollDirection::Back, |_| None).concat().contains("finalize"));
+        assert!(!render_screen(&survey, RollDirection::Back, &[], |_| None).concat().contains("finalize"));
     }
 }

@@ -12,7 +12,7 @@ use crate::port::ClientCounters;
 pub(crate) struct ShownVerdicts {
     /// The broker whose restart has had its final verdict.
     pub(crate) broker: Option<NodeId>,
-    /// The "not seen" lines that have been printed.
+    /// The "not seen" lines and the warnings that have been printed.
     pub(crate) lines: BTreeSet<String>,
     /// The most recent roll call.
     pub(crate) latest: Option<RollCall>,

@@ -9,7 +9,7 @@ use diagnostics::{Acceptance, AdvisedAct, Code, Failure, NextStep};
 use metadata_core::id::NodeId;
 
 use crate::broker_file::find_ignored_edits;
-use crate::port::BrokerState;
+use crate::port::{BrokerState, FeatureState};
 
 /// What admin clients may notice while only some brokers are in KRaft mode, and the others lack the forwarding agent.
 pub const ADMIN_CLIENTS: &str = "Some brokers lack the forwarding agent. Until the last of them is restarted, an admin client may fail with NOT_CONTROLLER \
@@ -18,6 +18,14 @@ pub const ADMIN_CLIENTS: &str = "Some brokers lack the forwarding agent. Until t
 
 /// The way back when most of the controllers' logs are lost.
 pub(crate) const GO_BACK_BY_HAND: &str = "go back as in docs/guides/going-back.md, \"Without a data directory\"";
+
+/// Adds the way back to Kafka 3.9 to a roll call's refusal, if that way is open.
+pub(crate) fn advise_way_back(refusal: Failure, features: Option<FeatureState>) -> Failure {
+    if !features.is_some_and(FeatureState::has_way_back) {
+        return refusal;
+    }
+    refusal.next("if Kafka 4 has locked out a client that you can't upgrade yet, follow \"Back to Kafka 3.9\" in the runbook that the stage `clean-up` writes")
+}
 
 /// The flag that accepts a finding for each of these things.
 pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) -> String {
@@ -83,10 +91,32 @@ pub(crate) fn name_brokers_with_verb<'a>(brokers: impl IntoIterator<Item = &'a N
     format!("{} {}", name_brokers(all.iter().copied()), if all.len() == 1 { "is" } else { "are" })
 }
 
-/// The next steps for a broker that is out of the cluster.
-pub(crate) fn advise_on_absent_broker(id: NodeId) -> NextStep {
-    let text = format!("start broker {id}, or read in its log why it stays out");
-    add_retirement(&NextStep::asking_for([AdvisedAct::BringBrokerBack(id.0)], text), id)
+/// The next steps for a broker that is out of the cluster. One that `is_alive`, with a process or a session, can't be
+/// retired.
+pub(crate) fn advise_on_absent_broker(id: NodeId, is_alive: bool) -> NextStep {
+    let act = [AdvisedAct::BringBrokerBack(id.0)];
+    if is_alive {
+        return NextStep::asking_for(act, format!("read in the log of broker {id} why it stays out"));
+    }
+    add_retirement(&NextStep::asking_for(act, format!("start broker {id}, or read in its log why it stays out")), id)
+}
+
+/// The failure for a broker whose machine can't be read. If it `has_session`, the broker itself is fine, as when it was
+/// added and is not in `zk2kraft.toml` yet, so only the advice of the `cause` applies.
+pub(crate) fn describe_unreadable_broker(id: NodeId, cause: &Failure, has_session: bool) -> Failure {
+    let failure = cause.clone().while_doing(format!("broker {id} can't be inspected"));
+    if has_session { failure } else { failure.next(advise_on_absent_broker(id, false)) }
+}
+
+/// The next step on the way forward, if a broker runs with its old file although its restart into KRaft mode has begun.
+pub(crate) fn advise_on_reverted_broker(id: NodeId, state: &BrokerState) -> Option<String> {
+    if state.zookeeper_file.is_none() || !state.runs_with_old_file() || state.is_switching {
+        return None;
+    }
+    Some(format!(
+        "if a tool such as Argo CD has put broker {id} back to ZooKeeper mode, pause that tool, and see \"Your old manifests \
+         were applied\" in docs/guides/troubleshooting.md"
+    ))
 }
 
 pub(crate) fn advise_on_retirement(id: NodeId) -> NextStep {

@@ -14,7 +14,7 @@ fn a_second_restart_is_a_stage_only_on_a_route_that_has_it() {
     for (uses_migration_mode, first) in [(false, ""), (true, "migration-mode ")] {
         let route = MigrationRoute { uses_migration_mode, ..MigrationRoute::default() };
         let names: Vec<_> = StageName::list_on(&route).map(StageName::as_str).collect();
-        assert_eq!(names.join(" "), format!("controllers {first}takeover brokers finalize hand-over finish"));
+        assert_eq!(names.join(" "), format!("controllers {first}takeover brokers finalize hand-over clean-up finish"));
     }
 }
 

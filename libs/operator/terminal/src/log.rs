@@ -32,7 +32,7 @@ const USER_MESSAGE_TARGET: &str = "zk2kraft::remark";
 /// Whether messages to people are printed as log events, which they are with JSON logging.
 static MESSAGES_ARE_EVENTS: AtomicBool = AtomicBool::new(false);
 
-/// Starts logging: only warnings by default, more with `--verbose`, and exactly what `RUST_LOG` selects if it is set.
+/// Starts logging: warnings and allowed changes by default, more with `--verbose`, and exactly what `RUST_LOG` selects if it is set.
 pub fn start(verbose: bool, format: LogFormat) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|wanted| !wanted.is_empty());
     let (filter, parse_error) = parse_filter(wanted.as_deref(), verbose);
@@ -110,8 +110,9 @@ fn default_filter(verbose: bool) -> &'static str {
          migration=debug,store_zk=debug,zk_session=debug,store_kraft=debug,kafka_log=debug,broker_registry=debug,fencing=debug"
     } else {
         // The client logs each server that it tries, but the error at the end names them all. Raft logs each message
-        // that a peer does not answer, but `status` shows which peers are silent.
-        "warn,zookeeper_client=error,openraft=off"
+        // that a peer does not answer, but `status` shows which peers are silent. The changes that a controller allows
+        // are logged because a site's audit trail would otherwise have a gap.
+        "warn,authorizer=info,zookeeper_client=error,openraft=off"
     }
 }
 
@@ -149,6 +150,7 @@ mod tests {
         for (wanted, verbose, target, level, logged) in [
             (None, false, "migration", Level::WARN, true),
             (None, false, "migration", Level::INFO, false),
+            (None, false, "authorizer", Level::INFO, true),
             (None, false, "openraft::core", Level::ERROR, false),
             (None, true, "store_zk::chain", Level::DEBUG, true),
             (None, true, "openraft::core", Level::DEBUG, false),

@@ -6,7 +6,8 @@
 //! everything, so it has mode 0600; secrets travel over it in clear text.
 //!
 //! [`ask`] is the client. The orders and reports, such as [`TakeoverRequest`] and [`StatusReport`], are plain data, so the operator's side
-//! can use them without building a controller. [`roll`] has those for restarts, and [`verdict`] those about clients.
+//! can use them without building a controller. [`roll`] has those for restarts, [`verdict`] those about clients, and
+//! [`record`] those for the record of the migration.
 
 mod audit;
 mod build;
@@ -16,6 +17,7 @@ mod hand_over;
 mod message;
 mod modes;
 mod quorum;
+pub mod record;
 pub mod roll;
 mod rollback;
 mod rollback_wording;
@@ -40,7 +42,7 @@ pub use self::message::{
 };
 pub use self::modes::{BrokerModes, RegisteredMode, describe_modes};
 pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
-pub use self::rollback::{RollbackOrder, RollbackReport, RollbackStep, describe_kept_topics};
+pub use self::rollback::{RollbackCheck, RollbackOrder, RollbackReport, RollbackStep, describe_kept_topics};
 pub use self::rollback_wording::describe_rollback;
 pub use self::socket::{BoundSocket, SOCKET_FILE, bind_socket};
 pub use self::state_names::NOT_RUNNING;

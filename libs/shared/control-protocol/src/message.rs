@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::TakeoverRequest;
+use crate::record::{RecordChange, RecordCursor};
 use crate::roll::{RollDirection, RollQuestion};
 
 /// The version of this protocol. Another one is refused.
@@ -91,6 +92,18 @@ pub enum ControlRequest {
         /// The broker's id.
         broker: NodeId,
     },
+    /// The next page of the record of the migration. Only the leader answers.
+    ReadRecord {
+        /// How far the sender has read.
+        after: RecordCursor,
+    },
+    /// Change the record of the migration, unless another sender has changed one of these entries.
+    WriteRecord {
+        /// The id of the log from which the sender has read the revisions.
+        log: String,
+        /// The changes, each of another key.
+        changes: Vec<RecordChange>,
+    },
     /// Take the leadership, to show that these brokers work with this controller's new files. Give it up if one does not.
     Audition {
         /// The brokers that worked with the controllers before. Without any, the request is only recorded.
@@ -156,6 +169,8 @@ pub enum ControlRequest {
     },
     /// Bring ZooKeeper in line with the log.
     Repair,
+    /// Checks a rollback. Unlike its dry run, this ignores permits and holds up no change, so it can be asked at any time.
+    CheckRollback,
     /// Give ZooKeeper's controller role back to the brokers, and stop.
     Rollback {
         /// Whether to make only the plan.
@@ -176,9 +191,12 @@ impl ControlRequest {
             | Self::Health
             | Self::CheckTakeover { .. }
             | Self::CheckFinalize { .. }
+            | Self::CheckRollback
             | Self::Roll(_)
             | Self::RenewPermits { .. }
             | Self::BeforeRestart { .. }
+            | Self::ReadRecord { .. }
+            | Self::WriteRecord { .. }
             | Self::Verify { .. } => false,
             #[cfg(feature = "test-requests")]
             Self::Random { .. } => false,

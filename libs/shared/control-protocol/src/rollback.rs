@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use metadata_core::foreign_text::abbreviate_list;
+use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::RollbackStartState;
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,18 @@ pub struct RollbackStep {
     pub before: String,
     /// What holds after.
     pub after: String,
+}
+
+/// What would keep the controllers from giving the controller role back, once no broker runs in KRaft mode.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollbackCheck {
+    /// Why ZooKeeper's content rules a rollback out; empty if it does not.
+    pub refusal: Vec<String>,
+    /// Brokers whose restart no controller has seen.
+    pub unseen_restarts: BTreeSet<NodeId>,
+    /// Brokers that may still have replicas of deleted topics. One that is down or in KRaft mode can't be asked, so it
+    /// is listed whenever a topic was deleted.
+    pub leftover_replicas: BTreeSet<NodeId>,
 }
 
 /// A rollback, planned or done.

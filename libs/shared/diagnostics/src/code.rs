@@ -93,6 +93,10 @@ codes! {
     PluginNotLoaded = "PLUGIN_NOT_LOADED", Blocker,
         "brokers have a policy or a quota callback, which zk2kraft's controllers can't load. You may accept by name \
          that it lapses from the takeover until the hand-over; see docs/reference/settings.md";
+    ConfigRenamed = "CONFIG_RENAMED", Blocker,
+        "Kafka 4 ignores a limit for timestamps of a topic or broker, so restarted brokers would store messages that they now refuse, until the hand-over. Set the configs that replace it; see docs/guides/kafka-4.md";
+    QuotaLapses = "QUOTA_LAPSES", Blocker,
+        "a default quota in the file of a broker of Kafka 2.8, which later releases ignore. The finding has the command that keeps it";
     ZnodesOpen = "ZNODES_OPEN", Blocker,
         "only the brokers can change their znodes (`zookeeper.set.acl`), and the controllers' file lacks that \
          setting: SCRAM credentials and everything else created from then on would be open to every client of \
@@ -241,6 +245,12 @@ codes! {
         "after a restart: a broker has not loaded its groups or transactions within ten minutes";
     ErrorFrequent = "ERROR_FREQUENT", Blocker,
         "after a restart: a broker keeps answering a request with an error, ten times as often as before";
+    ClientNotServed = "CLIENT_NOT_SERVED", Blocker,
+        "before the finalization: software that has used this cluster was not seen to work with the new release. It may be a job that runs rarely";
+    GroupStalled = "GROUP_STALLED", Blocker,
+        "before the finalization: a group has members and has stopped committing, or commits for only some of the partitions that have new messages";
+    LogUnread = "LOG_UNREAD", Blocker,
+        "before the finalization: a broker's log could not be read back to its start, so refused versions may have been missed";
     DirectoriesUnmarked = "DIRECTORIES_UNMARKED", Blocker,
         "before the finalization: a broker's log directories are not known to be marked, so its old file could start it in ZooKeeper mode, which would apply outdated retention settings to its messages. `migrate` marks them; accept this once you have done so yourself";
     GateClosed = "GATE_CLOSED", Blocker,
@@ -252,8 +262,6 @@ codes! {
          the controllers finalize without the brokers that are still on ZooKeeper, which is meant for rehearsals";
     NotGathered = "NOT_GATHERED", Blocker,
         "a step has not read something that its rules need, so they can't pass";
-    QuotaLapses = "QUOTA_LAPSES", Warning,
-        "a default quota in the file of a broker of Kafka 2.8, which later releases ignore. The finding has the command that keeps it";
     BrokerListOpen = "BROKER_LIST_OPEN", Warning,
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
          (docs/guides/security.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
@@ -270,8 +278,6 @@ codes! {
         "a replication throttle is left from a reassignment. It does no harm while replicas are in sync, but a restarted broker may never catch up";
     TransactionOpen = "TRANSACTION_OPEN", Warning,
         "a transaction in these partitions has been open for over a minute. If it hangs, `read_committed` consumers and compaction stop there, with or without the migration";
-    ConfigRenamed = "CONFIG_RENAMED", Warning,
-        "Kafka 4 ignores a config of a topic or broker, and has others in its place. They are set at the hand-over, so restarted brokers don't apply it until then";
     ZookeeperTool = "ZOOKEEPER_TOOL", Warning,
         "Cruise Control, CMAK, Burrow or Strimzi's Topic Operator has a znode here, and may depend on this ZooKeeper";
     ReleaseFault = "RELEASE_FAULT", Warning,
@@ -300,8 +306,7 @@ codes! {
         "a replica that is not in the metadata, or a whole topic: a broker in KRaft mode renames the directory to \
          `NAME.ID-stray`, and does not use it";
     SettingIgnored = "SETTING_IGNORED", Warning,
-        "a limit or another setting that Kafka's controllers support and zk2kraft's don't. It has no effect from the \
-         takeover until the hand-over";
+        "a limit for connections that Kafka's controllers support and zk2kraft's don't. The brokers still apply it, but from the takeover until the hand-over the controllers' own ports don't";
     BrokerIdGenerated = "BROKER_ID_GENERATED", Warning,
         "the file has no `broker.id`: ZooKeeper generated one, which KRaft does not do";
     BrokerNotAsked = "BROKER_NOT_ASKED", Warning,
@@ -339,7 +344,9 @@ codes! {
 impl Code {
     /// The findings that an operator may accept, because only the operator can know that they do no harm. Each has the
     /// placeholder for the `THING` in `CODE:THING`.
-    pub const ACCEPTABLE: [(Self, &'static str); 23] = [
+    pub const ACCEPTABLE: [(Self, &'static str); 28] = [
+        (Self::ConfigRenamed, "TOPIC"),
+        (Self::QuotaLapses, "BROKER"),
         (Self::PasswordInClear, "LISTENER"),
         (Self::AudienceUnverified, "BROKER"),
         (Self::NamedUsersOnly, "CLASS"),
@@ -359,6 +366,9 @@ impl Code {
         (Self::KafkaWillRefuse, "REQUEST.REASON"),
         (Self::CoordinatorLoading, "BROKER"),
         (Self::ErrorFrequent, "REQUEST.ERROR"),
+        (Self::ClientNotServed, "NAME-VERSION"),
+        (Self::GroupStalled, "GROUP"),
+        (Self::LogUnread, "BROKER"),
         (Self::DirectoriesUnmarked, "BROKER"),
         (Self::ReplicaOutOfSync, "BROKER"),
         (Self::BrokerLeftBehind, "BROKER"),

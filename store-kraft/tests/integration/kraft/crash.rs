@@ -11,7 +11,7 @@ use metadata_core::id::Offset;
 use metadata_core::log::{LogBatch, MetadataLog};
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use metadata_core::store::{TransactionPart, WriteReceipt};
-use store_kraft::{KraftLog, KraftLogOptions};
+use store_kraft::{KraftLog, KraftLogOptions, MapChange, MapLimits};
 
 /// The environment variable with the directory, for the child process.
 const DIR: &str = "STORE_KRAFT_CRASH_DIR";
@@ -27,7 +27,8 @@ fn busy(dir: &Path) -> KraftLogOptions {
 /// Appends until it is killed, and prints what was acknowledged to stdout: `number end-offset`.
 ///
 /// Each batch has one topic with a number, so that the numbers show the order. Each tenth append is a transaction of
-/// three batches, and all of their topics have the number of that append.
+/// three batches, and all of their topics have the number of that append. Before a transaction, its number is
+/// written to the map.
 ///
 /// Without a directory this is not the child process, and the test does nothing.
 #[tokio::test]
@@ -42,6 +43,9 @@ async fn child_that_appends_until_it_is_killed() {
         if next % 10 == 9 {
             // The transaction's receipts follow those of earlier appends.
             drain(&mut waiting, 0).await;
+            // This is a conflict if an earlier child was killed between the write and the transaction.
+            let change = MapChange::new(next.to_string(), None, vec![7; 1000]);
+            log.write_map(vec![change], MapLimits { entries_max: 100_000, bytes_max: 1 << 30 }).await.unwrap();
             let receipts = [
                 log.append(within(epoch, TransactionPart::Begin, vec![begin(), topic(3 * next)])),
                 log.append(within(epoch, TransactionPart::In, vec![topic(3 * next + 1)])),
@@ -164,6 +168,10 @@ async fn what_was_acknowledged_survives_kill_dash_nine_at_any_moment() {
 
         let log = KraftLog::open(busy(dir.path())).await.unwrap();
         check(&read_all(&log).await, &acknowledged);
+        let map = log.applied_map();
+        for number in acknowledged.keys().filter(|number| **number % 10 == 9) {
+            assert!(map.get(&number.to_string()).is_some(), "round {round}: the map lacks {number}");
+        }
         log.shutdown().await.unwrap();
         let after = segments(dir.path());
         assert!(after.starts_with(&before), "round {round}: what was in the log changed");

@@ -91,11 +91,11 @@ async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
         (
             "a newer version alone",
             {
-                let mut bytes = changed(3, 2);
+                let mut bytes = changed(3, 3);
                 bytes[4] = 9;
                 bytes
             },
-            "the other one 2 to 9",
+            "the other one 3 to 9",
         ),
         ("another cluster", other_cluster, "cluster"),
         (

@@ -236,7 +236,7 @@ async fn a_standing_order_is_known_to_each_later_leader_and_to_one_that_is_added
     quorum.leader().await;
     let order = StandingOrder::new("go").unwrap();
     first.set_standing_order(Some(order.clone())).await.unwrap();
-    first.set_ledger(StandingOrder::new("back").unwrap()).await.unwrap();
+    first.set_ledger(b"back".to_vec()).await.unwrap();
     for id in ids(&[3001, 3002]) {
         quorum.start(id).await;
         first.add_voter(id, &quorum.port_of(id).to_string()).await.unwrap();
@@ -247,7 +247,7 @@ async fn a_standing_order_is_known_to_each_later_leader_and_to_one_that_is_added
     make_topics(&next, epoch, 0..1).await;
     assert_eq!((next.standing_order(), next.is_sealed()), (Some(order), false), "it leads, and knows the order");
     next.set_standing_order(None).await.unwrap();
-    assert_eq!(next.ledger(), StandingOrder::new("back"), "the ledger is kept apart from the order");
+    assert_eq!(next.ledger(), Some(b"back".to_vec()), "the ledger is kept apart from the order");
     for (_, log) in quorum.logs() {
         until("it was taken back", || log.standing_order().is_none()).await;
     }

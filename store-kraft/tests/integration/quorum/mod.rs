@@ -7,6 +7,7 @@ mod failed;
 mod gap;
 mod harness;
 mod hostile;
+mod map;
 mod membership;
 mod proxy;
 #[cfg(feature = "tls")]

@@ -31,7 +31,9 @@ const ANSWER: [u8; 3] = [1, 11, 1];
 const HIGHEST: [u8; 9] = [0xfd, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
 
 /// Starts three controllers, and returns the faulty one separately. `edit` gets all requests to it, and its answers.
-async fn start_with_faulty_voter(edit: impl Fn(&mut Vec<u8>) + Clone + Send + Sync + 'static) -> (Quorum, KraftLog) {
+pub(crate) async fn start_with_faulty_voter(
+    edit: impl Fn(&mut Vec<u8>) + Clone + Send + Sync + 'static,
+) -> (Quorum, KraftLog) {
     let mut quorum = Quorum::of(&[3000, 3001, 3002], &[3000, 3001, 3002]).await;
     let front = TcpListener::bind(quorum.port_of(FAULTY)).await.unwrap();
     for id in HEALTHY {

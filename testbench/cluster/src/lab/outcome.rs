@@ -99,6 +99,7 @@ impl RolloutSite<'_> {
     }
 
     /// Checks that no machine has a process, a service for the agent or a file of zk2kraft, or a file with one of these names.
+    /// The copy of the record is not looked for, because it stays until the features are raised.
     async fn check_is_removed(&self, names: &[&str]) -> Result<(), Failure> {
         let names: String = names.iter().map(|name| format!(" -o -name '{name}'")).collect();
         // Kafka keeps the folders of a deleted topic for a minute.

@@ -57,6 +57,13 @@ impl<'a> RolloutSite<'a> {
         self.run_on(host, &install).await.map(drop)
     }
 
+    /// Types a command as one of several operators, whose folder has that name, and leaves it running.
+    pub fn spawn_as(&self, operator: &str, words: &str) -> Result<RunningCommand<'a>, Failure> {
+        let typed = format!("ZK2KRAFT_OPERATOR={operator} zk2kraft {}", ask_for_json(words));
+        let command = lab_command(&["enter", DESK, &format!("cd {operator}; {typed}")]);
+        RunningCommand::start(self.run, typed, command)
+    }
+
     /// Types it at a terminal, and leaves its question open.
     pub async fn spawn_until_question(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
         let typed = format!("zk2kraft {}", ask_for_json(words));

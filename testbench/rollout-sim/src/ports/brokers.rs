@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
-use diagnostics::{AdvisedAct, Failure};
+use diagnostics::{Acceptance, AdvisedAct, Code, Failure};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use rollout::port::{
     AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientCounters, ClientReading, KraftConfig, PreparedSwitch,
-    RefusalLog, SwitchOrder, SwitchOutcome,
+    RefusalLog, ReturnTrial, SwitchOrder, SwitchOutcome, SwitchTarget,
 };
 use tokio::time::{Instant, sleep};
 
@@ -22,11 +22,16 @@ struct SimSwitch<'a> {
     ports: &'a SimPorts<'a>,
     broker: i32,
     order: SwitchOrder,
+    /// Why its preparation has found that the broker would not start.
+    refusal: Option<Failure>,
 }
 
 #[async_trait(?Send)]
 impl PreparedSwitch for SimSwitch<'_> {
     async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
+        if let Some(refusal) = &self.refusal {
+            return Ok(SwitchOutcome::Failed(refusal.clone()));
+        }
         let outcome = OutcomeSlot::default();
         let fault = self.ports.draw_fault("switch");
         let delivery =
@@ -60,6 +65,15 @@ impl PreparedSwitch for SimSwitch<'_> {
     }
 }
 
+fn find_refusal(world: &mut SimWorld, id: NodeId, order: &SwitchOrder) -> Result<Option<Failure>, Failure> {
+    let broker = world.reach_broker(id.0)?;
+    if order.target != SwitchTarget::ZooKeeperMode || broker.process.is_none() || !broker.is_zookeeper_sick {
+        return Ok(None);
+    }
+    let refusal = Failure::failed(format!("ZooKeeper would not serve broker {id}")).next("repair ZooKeeper");
+    Ok(Some(refusal.with_code(Acceptance::new(Code::OldLaunchFails, id))))
+}
+
 fn check_agent_is_allowed(world: &mut SimWorld, id: NodeId) {
     if world.route.forbids_agent {
         world.violate(RolloutRule::AgentIsAsChosen, format!("broker {id} has got an order for the forbidden agent"));
@@ -82,9 +96,13 @@ impl BrokerServers for SimPorts<'_> {
     }
 
     async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
-        let log = RefusalLog { reaches_start: true, ..RefusalLog::default() };
-        let reading = ClientReading { process: String::new(), counters: Ok(ClientCounters::default()), log: Ok(log) };
-        self.call("read_clients", |world| world.reach_broker(id.0).map(|_| reading)).await
+        self.call("read_clients", |world| {
+            let process =
+                world.reach_broker(id.0)?.process.map(|process| process.number.to_string()).unwrap_or_default();
+            let log = RefusalLog { reaches_start: true, refusals: world.logged_refusals.clone() };
+            Ok(ClientReading { process, counters: Ok(ClientCounters::default()), log: Ok(log) })
+        })
+        .await
     }
 
     async fn derive_kraft_config(&self, id: NodeId, _: &RestartBaseline) -> Result<KraftConfig, Failure> {
@@ -110,8 +128,18 @@ impl BrokerServers for SimPorts<'_> {
         id: NodeId,
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
-        self.call("prepare_switch", |world| world.reach_broker(id.0).map(drop)).await?;
-        Ok(Box::new(SimSwitch { ports: self, broker: id.0, order }))
+        let refusal = self.call("prepare_switch", |world| find_refusal(world, id, &order)).await?;
+        Ok(Box::new(SimSwitch { ports: self, broker: id.0, order, refusal }))
+    }
+
+    async fn try_return(&self, id: NodeId, order: &SwitchOrder) -> Result<ReturnTrial, Failure> {
+        self.call("try_return", |world| {
+            if world.reach_broker(id.0)?.process.is_none() {
+                return Err(Failure::failed("it does not run"));
+            }
+            Ok(find_refusal(world, id, order)?.map_or(ReturnTrial::Passed { limit: None }, ReturnTrial::Refused))
+        })
+        .await
     }
 
     async fn start_forwarding(&self, id: NodeId, _: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {

@@ -9,7 +9,7 @@ use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use rollout::port::DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, FeatureState, OutdatedFiles, RecordCopy};
 use tokio::time::{Instant, sleep};
 
 use super::SimPorts;
@@ -143,6 +143,45 @@ impl ControllerServers for SimPorts<'_> {
         self.call("save_setup", |world| world.reach_controller(id.0).map(drop)).await
     }
 
+    fn keeps_record_copies(&self) -> bool {
+        !self.world.borrow().route.has_restarts_by_operator
+    }
+
+    async fn read_record_copy(&self, id: NodeId) -> Result<Option<RecordCopy>, Failure> {
+        self.call("read_record_copy", |world| {
+            world.reach_controller(id.0)?;
+            Ok(world.record_copies.get(&id.0).cloned())
+        })
+        .await
+    }
+
+    async fn save_record_copy(
+        &self,
+        id: NodeId,
+        json: &[u8],
+        replaces: Option<&RecordCopy>,
+    ) -> Result<Option<RecordCopy>, Failure> {
+        self.call("save_record_copy", |world| {
+            world.reach_controller(id.0)?;
+            if world.record_copies.get(&id.0) != replaces {
+                return Ok(None);
+            }
+            let copy = RecordCopy { location: name_host(id.0), checksum: String::new(), json: json.to_vec() };
+            world.record_copies.insert(id.0, copy.clone());
+            Ok(Some(copy))
+        })
+        .await
+    }
+
+    async fn remove_record_copy(&self, id: NodeId) -> Result<(), Failure> {
+        self.call("remove_record_copy", |world| {
+            world.reach_controller(id.0)?;
+            world.record_copies.remove(&id.0);
+            Ok(())
+        })
+        .await
+    }
+
     async fn start(&self, id: NodeId) -> Result<(), Failure> {
         self.change("start", inspect(id, |machine| !machine.is_started), move |world| {
             let begins_anew = !world.route.uses_migration_mode;
@@ -242,8 +281,21 @@ impl ControllerServers for SimPorts<'_> {
         .await
     }
 
+    async fn read_features(&self, id: NodeId) -> Result<FeatureState, Failure> {
+        self.call("read_features", |world| {
+            reach_kafka(world, id)?;
+            Ok(if world.quorum.are_features_raised { FeatureState::Raised } else { FeatureState::Reversible })
+        })
+        .await
+    }
+
     async fn raise_features(&self, id: NodeId, _: KafkaRelease) -> Result<(), Failure> {
-        self.call("raise_features", |world| reach_kafka(world, id).map(drop)).await
+        self.call("raise_features", |world| {
+            reach_kafka(world, id)?;
+            world.quorum.are_features_raised = true;
+            Ok(())
+        })
+        .await
     }
 
     async fn complete_rollback(&self, id: NodeId) -> Result<Vec<String>, Failure> {
@@ -254,7 +306,7 @@ impl ControllerServers for SimPorts<'_> {
         self.call("read_audit_log", |world| world.reach_controller(id.0).map(|_| Vec::new())).await
     }
 
-    async fn make_report(&self, id: NodeId, _: &[u8], _: &str) -> Result<String, Failure> {
+    async fn make_report(&self, id: NodeId, _: &[u8], _: &[u8]) -> Result<String, Failure> {
         self.call("make_report", |world| world.reach_controller(id.0).map(|_| String::new())).await
     }
 

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::record::{RecordChange, RecordCursor, RecordPage, RecordWriteOutcome};
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, refuse_way_back};
 use control_protocol::{
-    BrokerModes, FinalizeReport, HandOverOptions, HandOverReport, RollbackOrder, TakeoverReport, TakeoverRequest,
+    BrokerModes, FinalizeReport, HandOverOptions, HandOverReport, RollbackCheck, RollbackOrder, TakeoverReport,
+    TakeoverRequest,
 };
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
@@ -154,6 +156,14 @@ impl ActiveController for SimPorts<'_> {
         .await
     }
 
+    async fn read_record(&self, after: &RecordCursor) -> Result<RecordPage, Failure> {
+        self.call("read_record", |world| world.reach_leader().map(|_| world.quorum.read_record(after))).await
+    }
+
+    async fn write_record(&self, log: &str, changes: &[RecordChange]) -> Result<RecordWriteOutcome, Failure> {
+        self.call("write_record", |world| world.reach_leader().map(|_| world.quorum.write_record(log, changes))).await
+    }
+
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
         self.call("retire_broker", |world| {
             check_retirement(&world.reach_leader()?, id, world.list_in_zookeeper().contains(&id.0))?;
@@ -205,6 +215,15 @@ impl ActiveController for SimPorts<'_> {
                 left_behind: Vec::new(),
                 notes: Vec::new(),
             })
+        })
+        .await
+    }
+
+    /// This world deletes no topic, and its controllers see every restart.
+    async fn check_role_return(&self) -> Result<RollbackCheck, Failure> {
+        self.call("check_role_return", |world| {
+            world.reach_leader()?;
+            Ok(RollbackCheck::default())
         })
         .await
     }

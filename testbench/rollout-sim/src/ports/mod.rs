@@ -50,8 +50,6 @@ pub(crate) struct SimPorts<'a> {
     pub(crate) last_line: Cell<Instant>,
     /// What this run has printed.
     pub(crate) screen: RefCell<Vec<String>>,
-    /// Each run has a folder of its own.
-    client_records: RefCell<std::collections::BTreeMap<String, Vec<u8>>>,
     operator_steps: RefCell<Vec<operator_steps::OperatorStep>>,
     is_killed: watch::Sender<bool>,
     is_interrupted: watch::Sender<bool>,
@@ -61,7 +59,6 @@ impl<'a> SimPorts<'a> {
     pub(crate) fn new(world: &'a RefCell<SimWorld>, name: String, hesitation: Duration) -> Self {
         Self {
             world,
-            client_records: RefCell::default(),
             screen: RefCell::default(),
             name,
             hesitation,
@@ -164,15 +161,6 @@ impl OperatorConsole for SimPorts<'_> {
 
     fn save_report(&self, _: &str) -> Result<String, Failure> {
         Ok("report.html".to_owned())
-    }
-
-    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
-        self.client_records.borrow_mut().insert(name.to_owned(), json.to_vec());
-        Ok(())
-    }
-
-    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
-        self.client_records.borrow().get(name).cloned()
     }
 
     fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {

@@ -75,6 +75,8 @@ pub(crate) struct SimBroker {
     pub(crate) is_shut_out: bool,
     /// Whether its Java lets no agent be attached.
     pub(crate) refuses_agent: bool,
+    /// Whether the ZooKeeper at its own address gives no session.
+    pub(crate) is_zookeeper_sick: bool,
     pub(crate) has_new_release: bool,
     /// Whether the old release refuses its data.
     pub(crate) is_locked_out: bool,

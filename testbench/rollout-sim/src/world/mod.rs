@@ -15,7 +15,7 @@ use diagnostics::{ExitStatus, Failure};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::MetadataRecord;
 use rollout::MigrationRoute;
-use rollout::port::{SwitchOrder, SwitchOutcome, SwitchTarget};
+use rollout::port::{RecordCopy, RefusedClient, SwitchOrder, SwitchOutcome, SwitchTarget};
 use tokio::time::{Instant, sleep};
 
 use self::broker::BrokerRegistration;
@@ -54,6 +54,10 @@ pub(crate) struct SimWorld {
     pub(crate) route: MigrationRoute,
     pub(crate) brokers: BTreeMap<i32, SimBroker>,
     pub(crate) quorum: SimQuorum,
+    /// The copies of the record of the migration on the controllers' machines.
+    pub(crate) record_copies: BTreeMap<i32, RecordCopy>,
+    /// What the log of every broker shows.
+    pub(crate) logged_refusals: BTreeMap<String, Vec<(RefusedClient, u64)>>,
     pub(crate) random: fastrand::Rng,
     /// Whether an operator has accepted `REPLICA_OUT_OF_SYNC`.
     pub(crate) accepts_pauses: bool,
@@ -87,6 +91,8 @@ impl SimWorld {
             brokers: BROKER_IDS.map(|id| (id, SimBroker::new(id))).into(),
             route,
             quorum: SimQuorum::new(),
+            record_copies: BTreeMap::new(),
+            logged_refusals: BTreeMap::new(),
             random: fastrand::Rng::with_seed(seed),
             accepts_pauses: false,
             has_busy_colleague: false,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use control_protocol::ProgramBuild;
+use control_protocol::record::{RecordChange, RecordCursor, RecordPage, RecordWriteOutcome, StoredRecordEntry};
 use restart_control::roll::{PermitRenewals, RollLedger};
 use rollout::port::DataDirState::{self, Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
 
@@ -108,12 +109,14 @@ pub(crate) struct SimQuorum {
     /// Counts the logs. Each rollback ends one.
     pub(crate) number: u32,
     pub(crate) phase: LogPhase,
+    pub(crate) are_features_raised: bool,
     pub(crate) voters: BTreeSet<i32>,
     /// The members whose directory is known. With another one they are refused.
     pub(crate) known: BTreeSet<i32>,
     pub(crate) leader: Option<i32>,
     pub(crate) ledger: RollLedger,
     pub(crate) renewals: PermitRenewals,
+    pub(crate) record: BTreeMap<String, StoredRecordEntry>,
 }
 
 impl SimQuorum {
@@ -123,6 +126,30 @@ impl SimQuorum {
             voters: CONTROLLER_IDS.into(),
             ..Self::default()
         }
+    }
+
+    fn find_revision(&self) -> u64 {
+        self.record.values().map(|entry| entry.revision).max().unwrap_or_default()
+    }
+
+    pub(crate) fn read_record(&self, after: &RecordCursor) -> RecordPage {
+        let next = RecordCursor { log: self.number.to_string(), revision: self.find_revision() };
+        let known = if after.log == next.log { after.revision } else { 0 };
+        let entries = self.record.values().filter(|entry| entry.revision > known).cloned().collect();
+        RecordPage { entries, next, is_last: true }
+    }
+
+    pub(crate) fn write_record(&mut self, log: &str, changes: &[RecordChange]) -> RecordWriteOutcome {
+        let is_current =
+            |change: &RecordChange| self.record.get(&change.key).map(|entry| entry.revision) == change.replaces;
+        if log != self.number.to_string() || !changes.iter().all(is_current) {
+            return RecordWriteOutcome::Conflict;
+        }
+        let first_revision = self.find_revision() + 1;
+        for (revision, RecordChange { key, value, .. }) in (first_revision..).zip(changes.iter().cloned()) {
+            self.record.insert(key.clone(), StoredRecordEntry { key, revision, value });
+        }
+        RecordWriteOutcome::Written { first_revision }
     }
 
     pub(crate) fn has_log(&self, id: i32) -> bool {

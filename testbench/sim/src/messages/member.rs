@@ -22,9 +22,10 @@ use metadata_core::log::{
 use metadata_core::record::{NoOpRecord, VersionedRecord};
 use metadata_core::store::WriteReceipt;
 use store_kraft::{
-    BoxedTask, CommitCounter, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask,
+    BoxedTask, CommitCounter, MapChange, MapLimits, MapWriteOutcome, QuorumLog, QuorumMap, QuorumMember, QuorumSeal,
+    QuorumStatus, StandingOrder, SupervisedTask,
 };
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::SharedState;
 use super::network::host_of;
@@ -215,12 +216,33 @@ impl QuorumLog for SimMember {
         self.log.change_agreement(move |agreed| agreed.order = order).await
     }
 
-    fn ledger(&self) -> Option<StandingOrder> {
+    fn ledger(&self) -> Option<Vec<u8>> {
         self.log.agreed().ledger
     }
 
-    async fn set_ledger(&self, ledger: StandingOrder) -> Result<()> {
+    async fn set_ledger(&self, ledger: Vec<u8>) -> Result<()> {
         self.log.change_agreement(move |agreed| agreed.ledger = Some(ledger)).await
+    }
+
+    async fn read_map(&self) -> Result<QuorumMap> {
+        // An empty change confirms that this member leads.
+        self.log.change_agreement(|_| {}).await?;
+        Ok(self.log.agreed().map)
+    }
+
+    async fn write_map(&self, changes: Vec<MapChange>, limits: MapLimits) -> Result<MapWriteOutcome> {
+        let (answer, answered) = oneshot::channel();
+        let written = self.log.change_agreement(move |agreed| {
+            if !agreed.seal.is_some_and(QuorumSeal::is_final) {
+                _ = answer.send(agreed.map.write(&changes, limits));
+            }
+        });
+        written.await?;
+        answered.await.map_err(|_| Error::not_applied(ErrorKind::Invalid, "the log has ended"))
+    }
+
+    fn read_record_entry(&self, key: &str) -> Option<Vec<u8>> {
+        self.log.agreed().map.get(key).map(|entry| entry.value().to_vec())
     }
 
     fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {

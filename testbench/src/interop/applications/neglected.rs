@@ -107,6 +107,10 @@ fn list_codes_of_neglect(check: &CommandOutput) -> Vec<String> {
 async fn follow(cluster: &mut TestCluster<'_>, check: &CommandOutput) -> Result<(), Failure> {
     let mut done = Vec::new();
     for [code, cause, remedy] in &list_causes(check) {
+        // That script has to wait for the takeover.
+        if remedy.contains("--until takeover") {
+            continue;
+        }
         for command in [list_commands(cause), list_commands(remedy)].concat() {
             let is_for_tool = command.starts_with("kafka-") || command.starts_with("sh ");
             if !is_for_tool || done.contains(&command.to_owned()) {
@@ -142,9 +146,20 @@ async fn run_beside_empty_broker(cluster: &mut TestCluster<'_>, command: &str) -
     cluster.brokers[GONE].stop().await
 }
 
+async fn check_timestamp_limit(cluster: &TestCluster<'_>, promise: &str) {
+    let refusal = cluster.client.try_write_aged(0, "orders", 0, 1, 3 * DAY).await.err();
+    let is_limited = refusal.as_ref().is_some_and(|failure| failure.what().contains("InvalidTimestamp"));
+    cluster.run.check(promise, is_limited, format_args!("{refusal:?}"));
+}
+
 pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(4).release(release).demanding_spare_replicas();
-    let mut cluster = TestCluster::start(run, setup.setting("auto.leader.rebalance.enable", "false")).await?;
+    let mut setup = setup.setting("auto.leader.rebalance.enable", "false");
+    let is_kafka_2 = release == TestedRelease::V2_8;
+    if is_kafka_2 {
+        setup = setup.broker_setting("quota.producer.default", "104857600");
+    }
+    let mut cluster = TestCluster::start(run, setup).await?;
     neglect(&cluster).await?;
     cluster.brokers[2].start().await?;
     let has_caught_up =
@@ -154,8 +169,11 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
 
     let first = cluster.attempt(CHECK).await?;
     let codes = list_codes_of_neglect(&first);
-    let expected =
-        ["BROKER_ABSENT", "CONFIG_RENAMED", "NOT_COPIED", "THROTTLE_LEFT", "TOO_FEW_REPLICAS", "TOO_FEW_REPLICAS"];
+    let mut expected = vec!["BROKER_ABSENT", "CONFIG_RENAMED", "NOT_COPIED"];
+    if is_kafka_2 {
+        expected.push("QUOTA_LAPSES");
+    }
+    expected.extend(["THROTTLE_LEFT", "TOO_FEW_REPLICAS", "TOO_FEW_REPLICAS"]);
     run.check("each cause has one finding", first.was_refused() && codes == expected, format_args!("{codes:?}"));
     run.check(
         "it names the topic that needs all its replicas",
@@ -166,15 +184,22 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     cluster.brokers.truncate(GONE);
     cluster.wait_until_in_sync().await?;
 
-    let second = cluster.attempt(CHECK).await?;
-    let is_clean = list_codes_of_neglect(&second).iter().all(|code| code == "CONFIG_RENAMED" && release.needs_agent());
-    if !run.check("the second `check` passes", second.succeeded() && is_clean, &second) {
+    let acceptance = if is_kafka_2 { " --accept CONFIG_RENAMED:orders" } else { "" };
+    let second = cluster.attempt(&format!("{CHECK}{acceptance}")).await?;
+    if !run.check("the second `check` passes", second.succeeded() && list_codes_of_neglect(&second).is_empty(), &second)
+    {
         return Ok(());
     }
+    if is_kafka_2 {
+        cluster.migrate(&format!("--until takeover{acceptance}")).await?;
+        cluster.wait_until_in_sync().await?;
+        cluster.check_refusal("migrate --yes --within 15", "CONFIG_RENAMED").await?;
+        run_tool(&cluster, "sh remedies/rename-configs.sh").await?;
+    }
+    cluster.migrate("--until brokers").await?;
+    check_timestamp_limit(&cluster, "restarted brokers keep the limit on timestamps").await;
     cluster.migrate("").await?;
-    let refusal = cluster.client.try_write_aged(0, "orders", 0, 1, 3 * DAY).await.err();
-    let is_limited = refusal.as_ref().is_some_and(|failure| failure.what().contains("InvalidTimestamp"));
-    run.check("Kafka 4 keeps the limit on timestamps", is_limited, format_args!("{refusal:?}"));
+    check_timestamp_limit(&cluster, "Kafka 4 keeps the limit on timestamps").await;
     let report = fs::read_to_string(run.folder.join("report.html")).unwrap_or_default();
     let missing = Vec::from_iter(
         ["kraft.version", "transaction.version", "--entity-type brokers --entity-default", "-stray"]

@@ -82,11 +82,7 @@ pub(super) async fn run_with_late_transaction(run: &ScenarioRun) -> Result<(), F
     cluster.client.write(0, TOPIC, 0, 1).await?;
     drop(payments);
     let migrate = cluster.require("migrate --yes --brokers 0 --json").await?;
-    run.check(
-        "without a transaction there is nothing to see",
-        migrate.list_roll_call_names("not_seen", "topic") == [TOPIC],
-        &migrate,
-    );
+    run.check("without a transaction there is nothing to see", migrate.list_idle_topics() == [TOPIC], &migrate);
 
     run.step("the nightly job begins");
     let _payments = start_payments(&cluster).await?;

@@ -61,12 +61,16 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_told = names("CONFIG_RENAMED", "message.timestamp.before.max.ms")
         && names("CONFIG_GONE", "message.format.version")
         && run.run_shell("cat plan.html")?.contains("message.format.version");
-    run.check("`check` names the configs that Kafka 4 ignores", check.succeeded() && is_told, check);
+    run.check(
+        "`check` names the configs that Kafka 4 ignores",
+        check.was_refused_with("CONFIG_RENAMED:format-0") && is_told,
+        check,
+    );
 
     let open = run.folder.join("open");
     let migrate = async {
         wait_until("a transaction is open", async || open.exists()).await?;
-        cluster.migrate("").await?;
+        cluster.migrate("--accept CONFIG_RENAMED:format-0,CONFIG_RENAMED:format-1").await?;
         std::fs::remove_file(&open).map_err(Failure::unwritten(&open))
     };
     let (error, ()) = tokio::try_join!(programs.act_once("librdkafka", "transact"), migrate)?;

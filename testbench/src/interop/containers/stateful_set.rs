@@ -167,6 +167,7 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
         let mut names = first.list_roll_call_names("served", "topic");
         names.extend(first.list_roll_call_names("not_seen", "topic"));
         names.extend(first.list_roll_call_names("not_seen", "partition"));
+        names.extend(first.list_roll_call_names("not_asked", "topic"));
         let is_listed = names.iter().any(|name| name.starts_with("orders"));
         run.check("the roll call of `migrate` names the producer's topic", is_listed, &first);
         let has_seen_producer = async || {

@@ -81,6 +81,12 @@ async fn leave_traces(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
     let are_logged = logins == 2 && (1..=200).contains(&refusals) && !cluster.controllers.has_logged("a-guess");
     let seen = format!("warnings: {logins} for 2 logins, {refusals} for 500 refusals");
     cluster.run.check("failed logins and refusals are logged, at a limited rate", are_logged, seen);
+
+    let mut admin = log_in(Ipv4Addr::LOCALHOST, own, "broker").await.map_err(failed("the super user can't log in"))?;
+    let request = creation("audited-topic").with_validate_only(true);
+    admin.ask(&request, 5).await.map_err(failed("a request was not answered"))?;
+    let is_logged = cluster.controllers.has_logged("audited-topic");
+    cluster.run.check("an allowed change is logged", is_logged, "CreateTopics for audited-topic");
     Ok(())
 }
 

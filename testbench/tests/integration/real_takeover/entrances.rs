@@ -123,6 +123,12 @@ const NOT_CAUSED: &[Code] = &[
     Code::KafkaWillRefuse,
     Code::CoordinatorLoading,
     Code::ErrorFrequent,
+    // Only the roll call before `finalize` has these, and its tables are in `rollout`.
+    Code::ClientNotServed,
+    Code::GroupStalled,
+    Code::LogUnread,
+    // The stand-ins can't pass for Kafka 2.8. Its rule has a table in `checks`, and `interop applications neglected-2.8` causes it.
+    Code::QuotaLapses,
     // They are not faults of a cluster. `safeguards` takes them through the library and the socket.
     Code::DirectoriesUnmarked,
     Code::GateClosed,

@@ -137,6 +137,7 @@ const ROWS: &[BlockerRow] = &[
     (Code::ControllerListenerName, Restart, &[TAKEN_NAME], "will call the controllers' listener"),
     (Code::TopicNameReserved, Permit, &[Topic("__cluster_metadata", "")], "under that name"),
     (Code::TopicConfigRefused, Permit, &[Topic("a", r#""segment.bytes":"14""#)], "segment.bytes"),
+    (Code::ConfigRenamed, Permit, &[Topic("a", r#""message.timestamp.difference.max.ms":"9""#)], "no such limit"),
     (
         Code::AgentUnusable,
         RestartOnMachine,
@@ -158,7 +159,7 @@ const REPEATS_MAX: usize = 2;
 
 /// The check with which `migrate` begins takes seconds, and lists every blocker. So it gets the defects of several rows
 /// at once, in groups in which none hides another.
-const CHECKED_TOGETHER: [&[Code]; 4] = {
+const CHECKED_TOGETHER: [&[Code]; 5] = {
     use Code::*;
     [
         &[
@@ -189,6 +190,7 @@ const CHECKED_TOGETHER: [&[Code]; 4] = {
         ],
         &[DescribeDenied, ZnodeUnreadable, DeletionStuck, FileMissing, AgentUnusable, MigrationLeft],
         &[BrokersSilent, TopicConfigRefused, AuthorizerMissing, MigrationUnderWay],
+        &[ConfigRenamed],
     ]
 };
 

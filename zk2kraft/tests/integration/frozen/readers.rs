@@ -1,6 +1,5 @@
 //! The product's readers, with their results in a form that a test can spell out.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -20,6 +19,9 @@ use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use serde_json::Value;
 use znodes::backup::ZkBackup;
 use znodes::import::{ImportContext, import_tree};
+
+use super::FrozenCopy;
+use super::answers::assert_fields_are_kept;
 
 /// A line for each topic, config, ACL, SCRAM credential and quota. ACLs and mechanisms have Kafka's codes.
 pub(super) fn describe_metadata(image: &MetadataImage) -> Vec<String> {
@@ -85,7 +87,7 @@ pub(super) fn list_orders(log: &StoppedLog) -> Vec<Value> {
 pub(super) fn list_permits(log: &StoppedLog) -> Vec<String> {
     let mut states = Vec::new();
     for text in log.memberships.iter().filter_map(|quorum| quorum.ledger.as_ref()) {
-        let ledger = RollLedger::parse(text).unwrap();
+        let ledger = RollLedger::parse(text.as_str().as_bytes()).unwrap();
         let holders = ledger.holders().into_iter().map(|(id, holder)| format!("broker {id} for {holder}"));
         states.push(format!("{:?}: {}", ledger.direction(), Vec::from_iter(holders).join(", ")));
     }
@@ -108,26 +110,64 @@ pub(super) fn open_setup(path: &Path) -> MigrationSetup {
     MigrationSetup { missing: folder.complete_secrets(&file).unwrap(), folder, file }
 }
 
-/// What a command understands of the records in the folder `clients`. No machine is contacted.
-pub(super) fn read_client_records(setup: &MigrationSetup, folder: PathBuf) -> Result<BTreeMap<String, Value>, Failure> {
+/// The entries of the record that a command makes of the operator's folder. No machine is contacted.
+pub(super) fn read_record_entries(setup: &MigrationSetup) -> Result<Vec<Value>, Failure> {
     let servers = ServerPorts::of(setup);
     let ports = RolloutPorts {
         brokers: &*servers.brokers,
         controllers: &*servers.controllers,
         leader: &ControllerClient::new(&setup.file),
         cluster: &SetupInspector::new(setup),
-        console: &RecordFolder(folder),
+        console: &RecordFolder(&setup.folder),
     };
-    Rollout::new(MigrationRoute::default(), RolloutOptions::default(), ports).read_client_records()
+    let record = Rollout::new(MigrationRoute::default(), RolloutOptions::default(), ports).read_folder_record()?;
+    let file: Value = serde_json::from_slice(&record.to_json()?).unwrap();
+    Ok(file["entries"].as_array().unwrap().clone())
 }
 
-/// A console that has nothing but the records about the clients.
-struct RecordFolder(PathBuf);
+/// Checks that these entries have all that is in the files of the folder `clients`.
+pub(super) fn assert_clients_are_kept(entries: &[Value], copy: &FrozenCopy, clients: &str) {
+    let find = |kind: &str, keys: &[(&str, Value)]| {
+        let mut of_kind = entries.iter().map(|entry| &entry[kind]);
+        of_kind.find(|entry| keys.iter().all(|(key, value)| entry[key] == *value)).unwrap_or(&Value::Null)
+    };
+    for path in fs::read_dir(copy.open_in(clients, &[])).unwrap().map(|file| file.unwrap().path()) {
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        let frozen = copy.read_json(&format!("{clients}/{name}.json"));
+        match Vec::from_iter(name.split('-'))[..] {
+            ["broker", id, "before"] => {
+                for moment in ["first", "last"] {
+                    let entry = find("baseline", &[("broker", id.parse().unwrap()), ("moment", moment.into())]);
+                    assert_fields_are_kept(&frozen[moment], &entry["reading"]);
+                }
+            }
+            // That broker has not been read in KRaft mode.
+            ["broker", _, "after"] if frozen["process"] == "" => {
+                assert_eq!(frozen["current"]["counted_for"]["secs"], 0)
+            }
+            ["broker", id, "after"] => {
+                let entry = find("tally", &[("broker", id.parse().unwrap()), ("process", frozen["process"].clone())]);
+                assert_fields_are_kept(&frozen["current"], &entry["tally"]);
+            }
+            _ => {
+                for (host, counts) in frozen.as_object().unwrap() {
+                    assert_fields_are_kept(
+                        counts,
+                        &find("controller_counts", &[("host", host.as_str().into())])["counts"],
+                    );
+                }
+            }
+        }
+    }
+}
+
+/// A console that has nothing but the files of the folder.
+struct RecordFolder<'a>(&'a MigrationFolder);
 
 #[async_trait(?Send)]
-impl OperatorConsole for RecordFolder {
-    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
-        fs::read(self.0.join(name)).ok()
+impl OperatorConsole for RecordFolder<'_> {
+    fn read_folder_file(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
+        self.0.read_nested(name)
     }
 
     fn name_run(&self) -> String {
@@ -166,7 +206,7 @@ impl OperatorConsole for RecordFolder {
         panic!("reading has saved an audit log");
     }
 
-    fn save_client_record(&self, name: &str, _: &[u8]) -> Result<(), Failure> {
+    fn save_folder_file(&self, name: &str, _: &[u8]) -> Result<(), Failure> {
         panic!("reading has saved {name}");
     }
 }

@@ -26,8 +26,8 @@ use super::answers::{
     assert_fields_are_kept, assert_verb_prints, remove_fields, rewrite, rewrite_as_is, run_with_json,
 };
 use super::readers::{
-    describe_audit_log, describe_metadata, describe_partitions, import_backup, list_orders, list_permits, open_setup,
-    read_client_records,
+    assert_clients_are_kept, describe_audit_log, describe_metadata, describe_partitions, import_backup, list_orders,
+    list_permits, open_setup, read_record_entries,
 };
 use super::{FrozenCopy, frozen_tests};
 
@@ -158,26 +158,14 @@ async fn the_operators_folder_has_its_setup_its_backups_and_its_readings(copy: &
         assert_eq!(serde_json::from_str::<Value>(line).unwrap()["machine"], "broker1");
     }
 
-    let records = read_client_records(&setup, copy.open_in("folder/clients", &[])).unwrap();
-    for (name, record) in &records {
-        assert_fields_are_kept(&copy.read_json(&format!("folder/clients/{name}")), record);
-    }
-    let before = &records["broker-1-before.json"]["first"]["counters"]["Ok"];
-    assert_eq!((&before["release"], &before["uptime"]["secs"]), (&json!("3.9.2"), &json!(765)));
-    assert_eq!(before["errors"]["Fetch.NOT_LEADER_OR_FOLLOWER"]["count"], 228);
-    assert_eq!(before["connections"][0][1], 2);
-    let after = &records["broker-1-after.json"];
-    assert_eq!(after["current"]["errors"]["ListOffsets.NOT_LEADER_OR_FOLLOWER"]["count"], 11);
-    assert_eq!(
-        (&after["current"]["served"][0]["name"], &after["has_gap"]),
-        (&json!("apache-kafka-java"), &json!(false))
-    );
-    assert_eq!(records["controllers.json"]["broker2"]["since"], 1_799_511_131_222_i64);
+    let entries = read_record_entries(&setup).unwrap();
+    assert_clients_are_kept(&entries, copy, "folder/clients");
+    assert!(entries.iter().any(|entry| entry["client"]["identity"]["version"] == "3.9.2"), "the software is recorded");
 
     let history = copy.open("folder/clients/broker-1-after.json");
     for (text, what) in [("{", "is damaged"), (r#"{"version":2}"#, "was written by a newer zk2kraft")] {
         fs::write(&history, text).unwrap();
-        let failure = read_client_records(&setup, copy.open_in("folder/clients", &[])).unwrap_err();
+        let failure = read_record_entries(&setup).unwrap_err();
         assert!(failure.what().starts_with(&format!("clients/broker-1-after.json in your folder {what}")), "{failure}");
     }
 }
@@ -349,10 +337,7 @@ async fn a_statefulset_half_way_has_its_files_and_its_way_back(copy: &FrozenCopy
     assert_eq!(local_file.get("zookeeper.connect"), Some("zookeeper:2181/kafka"));
     let (backup, _) = import_backup(&copy.open(&format!("{secrets}/zookeeper-20270109-163314.backup")));
     assert!(String::from_utf8_lossy(&backup.znodes["/cluster/id"].data).contains("NMa5Ab7WQn6aBCFfu2eHhQ"));
-    let records = read_client_records(&setup, folder.join("clients")).unwrap();
-    for (name, record) in &records {
-        assert_fields_are_kept(&copy.read_json(&format!("kubernetes/folder/clients/{name}")), record);
-    }
+    assert_clients_are_kept(&read_record_entries(&setup).unwrap(), copy, "kubernetes/folder/clients");
     // Only kubectl parses YAML.
     assert!(copy.read_text("kubernetes/folder/controller-pod.yaml").contains("containers:"));
     assert!(

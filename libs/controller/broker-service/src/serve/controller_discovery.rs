@@ -387,7 +387,8 @@ impl DiscoveryTrigger<'_> {
             if self.discoveries.read_requests(id, epoch).producer_ids {
                 return Ok(());
             }
-            let answers = connection.ask_pipelined(&request, PRODUCER_IDS_AT_ONCE, INIT_PRODUCER_ID_VERSION).await?;
+            let requests = vec![request.clone(); PRODUCER_IDS_AT_ONCE];
+            let answers = connection.ask_pipelined(&requests, INIT_PRODUCER_ID_VERSION).await?;
             if let Some(refused) = answers.iter().find(|answer| answer.error_code != 0) {
                 // It is waiting for more ids, or does not authorize us.
                 return Err(ChannelError::transient(format!("error {}", refused.error_code)));

@@ -343,7 +343,7 @@ impl BrokerService {
         version: i16,
     ) -> Result<Response, KafkaError> {
         if let Some(operation) = permission::required_cluster_operation(request)
-            && !self.admin.authorize(caller, AclAction::on_cluster(operation))
+            && !self.admin.authorize_request(caller, request.name(), AclAction::on_cluster(operation))
         {
             return Err(self.report_unauthorized(caller, request, version));
         }

@@ -3,7 +3,6 @@
 //! The controller is asked at its socket, as the command line asks it. So its audit log has these requests too.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -79,12 +78,10 @@ impl BrokerReader for ProgramBrokers {
     }
 }
 
-/// Logs what the stages say. The records about the clients last only for one run, because no broker's metrics are read that a later
-/// run could compare.
+/// Logs what the stages say. A program has no folder, so only the controllers keep the record of the migration.
 #[derive(Default)]
 pub(super) struct ProgramConsole {
     pub(super) lines: RefCell<Vec<String>>,
-    records: RefCell<BTreeMap<String, Vec<u8>>>,
 }
 
 #[async_trait(?Send)]
@@ -128,14 +125,5 @@ impl OperatorConsole for ProgramConsole {
 
     fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {
         Err(Failure::failed("a program has no folder for the audit log"))
-    }
-
-    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
-        self.records.borrow_mut().insert(name.to_owned(), json.to_vec());
-        Ok(())
-    }
-
-    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
-        self.records.borrow().get(name).cloned()
     }
 }

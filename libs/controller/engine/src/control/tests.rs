@@ -27,6 +27,7 @@ impl ControlHandler for Echo {
             | ControlRequest::Health
             | ControlRequest::CheckTakeover { .. }
             | ControlRequest::CheckFinalize { .. }
+            | ControlRequest::CheckRollback
             | ControlRequest::TakeOver { .. }
             | ControlRequest::Roll(_)
             | ControlRequest::ReturnPermits { .. }
@@ -44,6 +45,8 @@ impl ControlHandler for Echo {
             | ControlRequest::HandOver { .. }
             | ControlRequest::CallOffHandOver
             | ControlRequest::Audition { .. }
+            | ControlRequest::ReadRecord { .. }
+            | ControlRequest::WriteRecord { .. }
             | ControlRequest::Repair => Ok(Value::Null),
             ControlRequest::Verify { .. } => {
                 Err(Failure::blocked("can't verify").why("one").why("two").next("wait").field("n", 7))

@@ -18,5 +18,5 @@ pub(crate) use self::census::MetadataCensus;
 pub use self::family::MetricFamily;
 pub(crate) use self::rates::{RateSample, RateWindow};
 pub use self::reading::MetricsReading;
-pub(crate) use self::reading::{MemberReading, RaftRole, WriteTimes};
+pub(crate) use self::reading::{AgedAnswer, MemberReading, RaftRole, WriteTimes};
 pub(crate) use self::scrapers::ScraperTracker;

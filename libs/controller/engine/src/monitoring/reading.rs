@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use control_protocol::record::DatedAnswer;
+
 use super::census::MetadataCensus;
 use super::family::MetricFamily;
 
@@ -46,6 +48,20 @@ pub(crate) struct MemberReading {
     pub(crate) id: i32,
     pub(crate) lag_records: Option<i64>,
     pub(crate) silent: Option<Duration>,
+}
+
+/// An answer that an operator has stored at the controllers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct AgedAnswer {
+    is_true: bool,
+    age: Duration,
+}
+
+impl AgedAnswer {
+    /// A time in the future counts as an age too, so that an operator's wrong clock can't keep an answer fresh.
+    pub(crate) fn of(answer: DatedAnswer, now_ms: i64) -> Self {
+        Self { is_true: answer.is_true, age: Duration::from_millis(now_ms.abs_diff(answer.at_ms)) }
+    }
 }
 
 /// The values of a controller at one moment; `None` stands for an unknown one.
@@ -90,6 +106,8 @@ pub struct MetricsReading {
     /// Elections of leaders that were not in sync.
     pub(crate) unclean_elections: u64,
     pub(crate) members: Vec<MemberReading>,
+    pub(crate) clients_harmed: Option<AgedAnswer>,
+    pub(crate) rollback_would_work: Option<AgedAnswer>,
 }
 
 /// Kafka's quantiles (`KafkaYammerMetrics`), as the JMX exporter's rules write them.
@@ -114,6 +132,7 @@ impl MetricsReading {
         let mut families = self.controller_metrics();
         families.extend(self.raft_metrics());
         families.extend(self.zk2kraft_metrics());
+        families.extend(self.watch_metrics());
         families
     }
 
@@ -228,6 +247,33 @@ impl MetricsReading {
         ]
     }
 
+    fn watch_metrics(&self) -> Vec<MetricFamily> {
+        let value = |answer: Option<AgedAnswer>| answer.map(|answer| f64::from(u8::from(answer.is_true)));
+        let age = |answer: Option<AgedAnswer>| answer.map(|answer| answer.age.as_secs_f64());
+        vec![
+            MetricFamily::gauge(
+                "zk2kraft_clients_harmed",
+                "1 if the last roll call found harm that is not accepted, 0 if it found none; left out before the first",
+                value(self.clients_harmed),
+            ),
+            MetricFamily::gauge(
+                "zk2kraft_clients_harmed_age_seconds",
+                "How long ago that roll call was taken",
+                age(self.clients_harmed),
+            ),
+            MetricFamily::gauge(
+                "zk2kraft_rollback_would_work",
+                "1 if the last trial of the way back passed, 0 if it failed; left out before the first, and after the finalization",
+                value(self.rollback_would_work),
+            ),
+            MetricFamily::gauge(
+                "zk2kraft_rollback_would_work_age_seconds",
+                "How long ago that trial was made",
+                age(self.rollback_would_work),
+            ),
+        ]
+    }
+
     fn zk2kraft_metrics(&self) -> Vec<MetricFamily> {
         let count = |count: Option<usize>| count.map(|count| count as f64);
         let of_members = |value: fn(&MemberReading) -> Option<f64>| {
@@ -333,6 +379,8 @@ mod tests {
             "unserved",
             "held_back",
             "metadata_type",
+            "clients_harmed",
+            "rollback_would_work",
         ] {
             assert!(!values.iter().any(|line| line.contains(unknown)), "{unknown}: {values:#?}");
         }
@@ -360,6 +408,8 @@ mod tests {
             unanswered: vec![(1, 2500)],
             held_back: Some(0),
             members: vec![MemberReading { id: 3001, lag_records: Some(7), silent: Some(Duration::from_secs(2)) }],
+            clients_harmed: Some(AgedAnswer::of(DatedAnswer { at_ms: 1000, is_true: false }, 4000)),
+            rollback_would_work: Some(AgedAnswer::of(DatedAnswer { at_ms: 9000, is_true: true }, 4000)),
             ..MetricsReading::default()
         }
     }
@@ -378,6 +428,10 @@ mod tests {
             r#"kafka_controller_kafkacontroller_zkwritedeltatimems{quantile="0.50"} 2.0"#,
             r#"kafka_controller_kafkacontroller_zkwritedeltatimems{quantile="0.95"} 40.0"#,
             r#"zk2kraft_controller_lag_records{controller="3001"} 7.0"#,
+            "zk2kraft_clients_harmed 0.0",
+            "zk2kraft_clients_harmed_age_seconds 3.0",
+            "zk2kraft_rollback_would_work 1.0",
+            "zk2kraft_rollback_would_work_age_seconds 5.0",
         ] {
             assert!(values.iter().any(|value| value == line), "{line}: {values:#?}");
         }

@@ -2,7 +2,10 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
+use std::time::SystemTime;
 
+use control_protocol::record::{WATCH_KEY, WatchReport};
+use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 use migration::{MetadataType, NodeKind};
 use parking_lot::Mutex;
@@ -10,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Controller;
 use crate::monitoring::{
-    MemberReading, MetadataCensus, MetricFamily, MetricsReading, RaftRole, RateSample, RateWindow,
+    AgedAnswer, MemberReading, MetadataCensus, MetricFamily, MetricsReading, RaftRole, RateSample, RateWindow,
 };
 use crate::takeover_order::StoredOrder;
 
@@ -106,6 +109,11 @@ impl Controller {
         };
         let census = copied.then(|| MetadataCensus::of(&image));
 
+        let watched = self.read_watch_report().unwrap_or_default();
+        let now_ms = TimestampMs::from(SystemTime::now()).0;
+        let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
+        let rollback_would_work = if is_finalized { None } else { watched.rollback_would_work };
+
         // Only the leader knows these.
         let mut unready_brokers = None;
         let mut unserved_brokers = None;
@@ -150,7 +158,14 @@ impl Controller {
                     silent: member.silent,
                 })
                 .collect(),
+            clients_harmed: watched.clients_harmed.map(|answer| AgedAnswer::of(answer, now_ms)),
+            rollback_would_work: rollback_would_work.map(|answer| AgedAnswer::of(answer, now_ms)),
         }
+    }
+
+    /// An entry that can't be read gives no metrics, which the alerts treat like an answer that is too old.
+    fn read_watch_report(&self) -> Option<WatchReport> {
+        serde_json::from_slice(&self.log.read_record_entry(WATCH_KEY)?).ok()
     }
 }
 

@@ -13,6 +13,7 @@ mod mirrors;
 mod monitoring_server;
 mod on_disk;
 mod operations;
+mod record;
 mod requests;
 mod restarts;
 mod rollback;

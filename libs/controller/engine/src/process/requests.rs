@@ -38,6 +38,8 @@ impl ControlHandler for Controller {
             ControlRequest::SetDirection { direction } => to_value(self.set_direction(direction).await?),
             ControlRequest::RetireBroker { broker } => to_value(self.retire_broker(broker).await?),
             ControlRequest::BeforeRestart { broker } => to_value(self.prepare_restart(broker).await?),
+            ControlRequest::ReadRecord { after } => to_value(self.read_record(after).await?),
+            ControlRequest::WriteRecord { log, changes } => to_value(self.write_record(&log, changes).await?),
             ControlRequest::Audition { brokers } => to_value(self.audition(&brokers).await?),
             #[cfg(feature = "test-requests")]
             ControlRequest::Change { change } => {
@@ -72,6 +74,7 @@ impl ControlHandler for Controller {
                 to_value(self.verify(detail, reporter).await?)
             }
             ControlRequest::Repair => to_value(self.repair().await?),
+            ControlRequest::CheckRollback => to_value(self.check_rollback().await?),
             ControlRequest::Rollback { dry_run, election_seconds, despite_brokers } => {
                 let election_max = Duration::from_secs(election_seconds);
                 let order = RollbackOrder { dry_run, election_max, despite_brokers };

@@ -10,7 +10,7 @@ use control_protocol::roll::{
     RollReport,
 };
 use data_directory::hand_over::KAFKA_PROPERTIES;
-use diagnostics::{Failure, OperatorAction, run_blocking};
+use diagnostics::{AcceptedFindings, Failure, OperatorAction, run_blocking};
 use kafka_common::KafkaError;
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
 use metadata_core::id::NodeId;
@@ -19,6 +19,7 @@ use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
 use migration::gate::LogPhase;
 use restart_control::roll::{PermitRequest, add_uncompared, check_request, check_retirement, report_roll_leaving_out};
+use store_kraft::QuorumSeal;
 
 use super::{Controller, RollObservers};
 use crate::quorum::{wait_until_active, wait_until_leading};
@@ -86,7 +87,7 @@ impl Controller {
         let unseen_restarts = self.handle.unheard_brokers(&image, present);
         report.cluster_obstacles.extend(unseen_restarts.into_iter().map(RollObstacle::RestartUnseen));
         self.add_refused_registrations(&mut report);
-        report.cluster_obstacles.extend(self.list_restart_blockers());
+        report.cluster_obstacles.extend(self.list_restart_blockers(&question.accepted));
 
         if !is_running {
             report.dual_write = DualWriteState::Stopped { reasons: reasons_of(&status) };
@@ -131,13 +132,13 @@ impl Controller {
     }
 
     /// What keeps brokers from starting in KRaft mode, an obstacle for each cause.
-    pub(super) fn list_restart_blockers(&self) -> Vec<RollObstacle> {
-        list_obstacles(&self.find_restart_blockers())
+    pub(super) fn list_restart_blockers(&self, accepted: &AcceptedFindings) -> Vec<RollObstacle> {
+        list_obstacles(&self.find_restart_blockers(accepted))
     }
 
-    fn find_restart_blockers(&self) -> Vec<Finding> {
+    fn find_restart_blockers(&self, accepted: &AcceptedFindings) -> Vec<Finding> {
         let Some(settings) = &self.settings_check else { return Vec::new() };
-        settings.find_restart_blockers(&self.log.image(), self.store.held_back())
+        settings.find_restart_blockers(&self.log.image(), self.store.held_back(), accepted)
     }
 
     /// Inspects a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
@@ -199,7 +200,7 @@ impl Controller {
         if question.direction == RollDirection::Forward {
             present = self.read_live_brokers().await;
             // This also applies to a broker that is already down, although it is exempt from the other obstacles.
-            refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
+            refuse(&self.find_restart_blockers(&question.accepted), "no broker may be started in KRaft mode yet")?;
         }
 
         let all_at_once = RollQuestion { at_once: brokers.len(), ..question.clone() };
@@ -315,6 +316,10 @@ impl Controller {
     /// This controller does not lead, or the migration is finalized. If the quorum has not answered, it may be recorded all the same.
     pub async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
         wait_until_leading(&*self.log).await?;
+        // The ledger can no longer be written then, and a repeated rollback has nothing to record.
+        if direction == RollDirection::Back && self.log.seal() == Some(QuorumSeal::RolledBack) {
+            return Ok(());
+        }
         self.ledger.lock().await.update(|ledger| ledger.turn(direction, &self.log.image())).await
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::{RollbackOrder, RollbackReport, explain_store_error};
+use control_protocol::{RollbackCheck, RollbackOrder, RollbackReport, explain_store_error};
 use data_directory::at_rest::LogAtRest;
 use data_directory::data_dir::DataDir;
 use data_directory::on_disk::LogOnDisk;
@@ -50,15 +50,26 @@ impl Controller {
         // Keep new permits out until the rollback ends, because a broker that starts in KRaft mode afterwards would
         // find no controller.
         let _ledger = self.ledger.lock().await;
-        if !order.despite_brokers && !self.log.is_sealed() {
+        let check_permits = || -> Result<(), Failure> {
+            if order.despite_brokers || self.log.is_sealed() {
+                return Ok(());
+            }
             self.ledger.read()?.check_no_permits().map_err(|failure| {
                 failure.next_by(
                     OperatorAction::accept_for(diagnostics::Code::BrokerLeftBehind, ['*']),
                     "or, if you are sure that the broker won't be restarted, go on",
                 )
-            })?;
-        }
-        self.rollback_context.run(order).await
+            })
+        };
+        check_permits()?;
+        // If this controller is only being elected, it may not have applied the last permit yet. So check again once it leads.
+        self.rollback_context.run(order, check_permits).await
+    }
+
+    /// Finds what would refuse a rollback, and holds nothing up meanwhile.
+    pub(super) async fn check_rollback(&self) -> Result<RollbackCheck, Failure> {
+        self.check_running()?;
+        self.rollback_context.check().await
     }
 
     /// Whether a rollback has begun, so that it is no fault if a broker is the controller in ZooKeeper.

@@ -306,7 +306,7 @@ impl Controller {
         if let Some(settings) = &self.settings_check {
             warnings.extend(settings.objections());
         }
-        warnings.extend(self.list_restart_blockers().iter().map(ToString::to_string));
+        warnings.extend(self.list_restart_blockers(self.accepted()).iter().map(ToString::to_string));
         warnings.extend(self.describe_unreadable_data());
 
         if self.log.quorum().leader == Some(self.data_dir.node_id) {

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::write::WriteLocks;
-use control_protocol::{RollbackOrder, RollbackReport, explain_store_error};
+use control_protocol::{RollbackCheck, RollbackOrder, RollbackReport, explain_store_error};
 use data_directory::data_dir::DataDir;
 use data_directory::rollback_seal::{RollbackSeal, SealKeeper};
 use decisions::trigger_alter_partition::proof_topic_names;
-use diagnostics::{Failure, NextStep, OperatorAction, list_repair_steps};
+use diagnostics::{ExitStatus, Failure, NextStep, OperatorAction, list_repair_steps};
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
@@ -43,6 +43,8 @@ use crate::rollback::late_topics::{has_brokers_without_migration_settings, repai
 use crate::rollback::report::{RollbackTarget, report_dry_run, report_nothing_taken, report_outcome, with_objections};
 use crate::takeover_order::StoredOrder;
 use crate::zookeeper_store::zk_store;
+
+const DRY_RUN: RollbackOrder = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
 
 /// Everything that a rollback needs. It goes on even if the client that asked for it disconnects.
 pub(crate) struct RollbackJob {
@@ -273,33 +275,63 @@ impl RollbackContext {
 
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
     pub(crate) async fn has_claimed_zookeeper(&self) -> Result<bool, Failure> {
-        let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
-        Ok(self.run(plan).await?.start_state != RollbackStartState::NothingTaken)
+        Ok(self.run(DRY_RUN, || Ok(())).await?.start_state != RollbackStartState::NothingTaken)
     }
 
-    /// See [`crate::Controller::roll_back`].
-    pub(crate) async fn run(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        self.carry_out(order, RollbackTrigger::Requested).await
-    }
-
-    /// [`Self::run`] for a rollback that no operator has ordered, and that is tried until it succeeds. A failure does not stop the
-    /// controller.
-    pub(crate) async fn run_automatic(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        self.carry_out(order, RollbackTrigger::Automatic).await
-    }
-
-    async fn carry_out(&self, order: RollbackOrder, trigger: RollbackTrigger) -> Result<RollbackReport, Failure> {
-        let is_automatic = trigger == RollbackTrigger::Automatic;
+    /// A dry run without the write lock, because no election may wait while a timer has every partition's state read.
+    /// Without the lock a busy log can outrun the plan, so only a refusal counts as an answer.
+    pub(crate) async fn check(&self) -> Result<RollbackCheck, Failure> {
         let is_active = wait_until_leading(&*self.log).await?;
-        // Hold the write lock, because a change that is made during the rollback would be acknowledged and then lost.
-        let write_lock = Arc::clone(&self.turns.turn).lock_owned().await;
+        match self.prepare_job(DRY_RUN, is_active).run().await {
+            Ok(report) => Ok(RollbackCheck {
+                refusal: Vec::new(),
+                unseen_restarts: report.unseen_restarts.into_iter().map(NodeId).collect(),
+                leftover_replicas: report.leftover_replicas.into_keys().map(NodeId).collect(),
+            }),
+            Err(failure) if failure.exit() == ExitStatus::Blocked => {
+                Ok(RollbackCheck { refusal: failure.reasons().to_vec(), ..RollbackCheck::default() })
+            }
+            Err(failure) => Err(Failure::failed("the rollback could not be planned").whys(failure.reasons().to_vec())),
+        }
+    }
 
+    fn prepare_job(&self, order: RollbackOrder, is_active: bool) -> RollbackJob {
         let log = Arc::clone(&self.log);
         let store = Arc::clone(&self.store);
         // A leader that was elected in the middle of a rollback runs no migration: it only finishes the rollback.
         let handle = if is_active { Some(self.handle.clone()) } else { None };
         let zookeeper = self.connector.describe();
-        let work = RollbackJob::new(log, store, handle, &self.data_dir, zookeeper, order, self.interceptor.as_ref());
+        RollbackJob::new(log, store, handle, &self.data_dir, zookeeper, order, self.interceptor.as_ref())
+    }
+
+    /// See [`crate::Controller::roll_back`].
+    pub(crate) async fn run(
+        &self,
+        order: RollbackOrder,
+        check_as_leader: impl FnOnce() -> Result<(), Failure> + Send,
+    ) -> Result<RollbackReport, Failure> {
+        let is_active = wait_until_leading(&*self.log).await?;
+        check_as_leader()?;
+        self.carry_out(order, RollbackTrigger::Requested, is_active).await
+    }
+
+    /// [`Self::run`] for a rollback that no operator has ordered, and that is tried until it succeeds. A failure does not stop the
+    /// controller.
+    pub(crate) async fn run_automatic(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
+        let is_active = wait_until_leading(&*self.log).await?;
+        self.carry_out(order, RollbackTrigger::Automatic, is_active).await
+    }
+
+    async fn carry_out(
+        &self,
+        order: RollbackOrder,
+        trigger: RollbackTrigger,
+        is_active: bool,
+    ) -> Result<RollbackReport, Failure> {
+        let is_automatic = trigger == RollbackTrigger::Automatic;
+        // Hold the write lock, because a change that is made during the rollback would be acknowledged and then lost.
+        let write_lock = Arc::clone(&self.turns.turn).lock_owned().await;
+        let work = self.prepare_job(order, is_active);
 
         let over = self.outcome.clone();
         let status = self.handle.watch();

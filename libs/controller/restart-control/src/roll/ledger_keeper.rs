@@ -6,14 +6,14 @@ use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::stored_format::FormatVersion;
-use store_kraft::{QuorumLog, StandingOrder};
+use store_kraft::QuorumLog;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::{PermitRenewals, RollLedger};
 
-/// Version 1 does not write its number, because the ledger has no bytes to spare.
-const FORMAT: FormatVersion = FormatVersion(1);
+/// Version 1 is that of release 0.1.0, in which a broker's run is one number.
+const FORMAT: FormatVersion = FormatVersion(2);
 
 /// One controller's access to the ledger.
 pub struct LedgerKeeper {
@@ -53,8 +53,8 @@ impl LedgerKeeper {
     /// # Errors
     /// The ledger is of a newer format, or damaged.
     pub fn read(&self) -> Result<RollLedger, Failure> {
-        let Some(text) = self.log.ledger() else { return Ok(RollLedger::default()) };
-        let ledger = RollLedger::parse(&text)?;
+        let Some(json) = self.log.ledger() else { return Ok(RollLedger::default()) };
+        let ledger = RollLedger::parse(&json)?;
         Ok(self.with_renewals(|renewals| ledger.without_ended_permits(&self.log.image(), renewals, Instant::now())))
     }
 
@@ -81,8 +81,7 @@ impl LedgerGuard<'_> {
         let mut ledger = self.keeper.read()?;
         let before = ledger.holders();
         change(&mut ledger)?;
-        let text = encode(&ledger)
-            .ok_or_else(|| Failure::blocked("too many brokers would be restarted at once").next("restart fewer"))?;
+        let json = encode(&ledger)?;
 
         // The validity of a new permit begins now.
         for (_, holder) in ledger.holders().iter().filter(|(id, _)| !before.contains_key(id)) {
@@ -91,7 +90,7 @@ impl LedgerGuard<'_> {
 
         self.keeper
             .log
-            .set_ledger(text)
+            .set_ledger(json)
             .await
             .map_err(|error| explain_store_error(error).next("run the same command again"))
     }
@@ -102,8 +101,8 @@ impl RollLedger {
     ///
     /// # Errors
     /// It is of a newer format, or damaged.
-    pub fn parse(text: &StandingOrder) -> Result<Self, Failure> {
-        FORMAT.parse_json(text.as_str().as_bytes()).map_err(|why| {
+    pub fn parse(json: &[u8]) -> Result<Self, Failure> {
+        FORMAT.parse_json(json).map_err(|why| {
             // The log's checksums rule out a damaged disk, so some build must have written these bytes.
             explain_store_error(why.at("the quorum's record of the permits for restarts"))
                 .next(why.choose_step("run the same build of zk2kraft on all controllers"))
@@ -111,42 +110,56 @@ impl RollLedger {
     }
 }
 
-/// Encodes the ledger as JSON; `None` if that is too long. The quorum stores only visible ASCII characters, so all
-/// others are escaped, such as a space in an operator's name.
-fn encode(ledger: &RollLedger) -> Option<StandingOrder> {
-    let escape = |unit: u16| match u8::try_from(unit) {
-        Ok(byte) if byte.is_ascii_graphic() => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    StandingOrder::new(serde_json::to_string(ledger).ok()?.encode_utf16().map(escape).collect::<String>())
+fn encode(ledger: &RollLedger) -> Result<Vec<u8>, Failure> {
+    serde_json::to_vec(&FORMAT.stamp(ledger))
+        .map_err(|error| Failure::failed("the permits for restarts can't be written as JSON").because(&error))
 }
 
 #[cfg(test)]
 mod tests {
     use control_protocol::roll::RollDirection;
-    use metadata_core::id::NodeId;
+    use metadata_core::id::{BrokerEpoch, NodeId};
+    use metadata_core::record::{MetadataRecord, RegisterBrokerRecord};
 
     use super::*;
     use crate::roll::PermitRequest;
     use crate::roll::testkit::image;
 
-    #[test]
-    fn a_ledger_is_read_back_whatever_an_operator_is_called() {
-        let mut ledger = RollLedger::default();
-        let brokers = Vec::from_iter((1000..1040).map(NodeId));
-        let request = PermitRequest {
-            holder: "zoë \"𝄞\" (process 7)",
-            brokers: &brokers,
-            direction: RollDirection::Forward,
-            valid_for: None,
+    /// A permit for brokers with the epoch 7. Those with odd ids are in ZooKeeper mode.
+    fn grant(holder: &str, brokers: &[NodeId]) -> RollLedger {
+        let register = |id: &NodeId| {
+            MetadataRecord::from(RegisterBrokerRecord {
+                broker_id: *id,
+                broker_epoch: BrokerEpoch(7),
+                is_migrating_zk_broker: id.0 % 2 == 1,
+                ..Default::default()
+            })
         };
-        ledger.grant(&request, false, &image([])).unwrap();
+        let request = PermitRequest { holder, brokers, direction: RollDirection::Forward, valid_for: None };
+        let mut ledger = RollLedger::default();
+        ledger.grant(&request, false, &image(brokers.iter().map(register))).unwrap();
+        ledger
+    }
+
+    #[test]
+    fn a_permit_for_a_hundred_brokers_is_read_back_whatever_its_operator_is_called() {
+        let ledger = grant("zoë \"𝄞\" (process 7)", &Vec::from_iter((1000..1100).map(NodeId)));
+        assert_eq!(ledger.holders().len(), 100);
         assert_eq!(RollLedger::parse(&encode(&ledger).unwrap()).unwrap(), ledger);
     }
 
     #[test]
+    fn both_versions_say_the_same() {
+        let first = r#"{"direction":"forward","permits":[{"holder":"a\u0020b","direction":"forward","seconds":null,"brokers":{"1":-8,"2":7}}]}"#;
+        let second = r#"{"version":2,"direction":"forward","permits":[{"holder":"a b","direction":"forward","seconds":null,"brokers":{"1":{"broker_epoch":7,"is_on_zookeeper":true},"2":{"broker_epoch":7,"is_on_zookeeper":false}}}]}"#;
+        let ledger = grant("a b", &[NodeId(1), NodeId(2)]);
+        assert_eq!(RollLedger::parse(first.as_bytes()).unwrap(), ledger);
+        assert_eq!(String::from_utf8(encode(&ledger).unwrap()).unwrap(), second);
+    }
+
+    #[test]
     fn a_newer_ledger_is_refused_although_it_could_be_parsed() {
-        let newer = StandingOrder::new(r#"{"version":2,"direction":"forward","permits":[]}"#).unwrap();
-        assert!(RollLedger::parse(&newer).unwrap_err().what().contains("was written by a newer zk2kraft: format 2"));
+        let newer = br#"{"version":3,"direction":"forward","permits":[]}"#;
+        assert!(RollLedger::parse(newer).unwrap_err().what().contains("was written by a newer zk2kraft: format 3"));
     }
 }

@@ -27,21 +27,18 @@ use crate::periods::RestartPeriods;
 use crate::roll::{BrokerRun, LeadershipKeeper};
 
 /// The pause between two polls is `PAUSE_FACTOR` times as long as the last poll took, up to `POLL_PAUSE_MAX`. It is
-/// at least `SHORT_PAUSE` while a verdict or the baseline is awaited, and at least `LONG_PAUSE` at other times.
+/// at least `SHORT_PAUSE` while a verdict is due, and at least `LONG_PAUSE` at other times.
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 10;
 const POLL_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The longest pause while a restart waits for the baseline.
-const LEARNING_PAUSE_MAX: Duration = Duration::from_secs(3);
+/// While evidence is missing, the pause is only as long as the last poll took, from `SHORT_PAUSE` up to this.
+const URGENT_PAUSE_MAX: Duration = Duration::from_secs(3);
 /// How often the observer checks whether a poll is due, or whether an awaited verdict is known.
 const TICK: Duration = Duration::from_millis(250);
 
 /// For how long after a restart a verdict is due.
 const JUDGED_WITHIN: Duration = Duration::from_secs(150);
-
-/// The most partitions that are watched. Topics are taken whole, in the order of their ids, which are random.
-const WATCHED_MAX: usize = 50_000;
 
 /// How many brokers, topics or groups a sentence names.
 const NAMED_MAX: usize = 3;
@@ -53,6 +50,27 @@ type BrokerPollers = BTreeMap<NodeId, BrokerPoller>;
 struct FinishedPoll {
     ended: Instant,
     took: Duration,
+    /// Whether the verdict still lacked evidence afterwards.
+    has_open_question: bool,
+}
+
+impl FinishedPoll {
+    fn is_next_due(self, restarts: &RestartPeriods, now: Instant) -> bool {
+        let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
+        let shortest = if is_judging { SHORT_PAUSE } else { LONG_PAUSE };
+        let pause = if self.has_open_question {
+            self.took.clamp(SHORT_PAUSE, URGENT_PAUSE_MAX)
+        } else {
+            (self.took * PAUSE_FACTOR).clamp(shortest, POLL_PAUSE_MAX)
+        };
+        if now - self.ended >= pause {
+            return true;
+        }
+
+        // Poll at once if a restart has ended since the last poll began. That poll may have been slow because a broker
+        // hung, and the long pause after it must not delay the verdict.
+        restarts.last_end().is_some_and(|end| end > self.ended - self.took)
+    }
 }
 
 /// The `ClientWatch` of one controller. Every controller has its own, so that the next leader has a baseline too.
@@ -68,25 +86,30 @@ fn now_ms() -> i64 {
     TimestampMs::from(SystemTime::now()).0
 }
 
-/// The topics that are watched, and the partitions of these by leader.
-fn choose_partitions(image: &MetadataImage) -> (BTreeSet<Arc<str>>, BTreeMap<NodeId, PartitionsByTopic>) {
+/// The number of partitions of each topic that is watched.
+fn measure_topics(image: &MetadataImage) -> BTreeMap<Arc<str>, usize> {
     let proof_topic_ids = BTreeSet::from_iter(proof_topics(image));
-    let mut count = 0;
-    let mut watched = BTreeSet::new();
-    let mut by_leader = BTreeMap::<_, PartitionsByTopic>::new();
+    let mut sizes = BTreeMap::new();
     for (id, name) in image.topics().iter().filter(|(id, _)| !proof_topic_ids.contains(id)) {
-        if count >= WATCHED_MAX {
-            break;
+        sizes.insert(Arc::clone(name), image.topics().partitions(id).count());
+    }
+    sizes
+}
+
+/// The partitions of the `chosen` topics, by leader.
+fn sort_by_leader(image: &MetadataImage, chosen: &BTreeSet<Arc<str>>) -> BTreeMap<NodeId, PartitionsByTopic> {
+    let mut by_leader = BTreeMap::<_, PartitionsByTopic>::new();
+    for (id, name) in image.topics().iter() {
+        if !chosen.contains(name) {
+            continue;
         }
-        watched.insert(Arc::clone(name));
         for (number, partition) in image.topics().partitions(id) {
-            count += 1;
             if let Some(leader) = partition.leader {
                 by_leader.entry(leader).or_default().entry(Arc::clone(name)).or_default().push(number);
             }
         }
     }
-    (watched, by_leader)
+    by_leader
 }
 
 impl ClientObserver {
@@ -111,12 +134,16 @@ impl ClientObserver {
             image.cluster().brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
         // In KRaft mode the broker epoch is an offset of the log, so the highest one belongs to the latest start.
         let latest = migrated.iter().max_by_key(|(_, broker)| broker.epoch).map(|(id, _)| *id);
-        self.watch.lock().judge(
-            RollPosition { latest, has_remaining: !remaining.is_empty() },
-            &restarts,
-            accepted,
-            Instant::now(),
-        )
+        let roll = RollPosition { latest, has_remaining: !remaining.is_empty() };
+        let watch = self.watch.lock();
+        let mut verdict = watch.judge(roll, &restarts, accepted, Instant::now());
+        // The image decides which brokers count, because a controller that has just started has polled none.
+        for (id, broker) in image.cluster().brokers() {
+            if !broker.fenced && !watch.listed_by.contains(&id) {
+                verdict.coverage.unasked_brokers.add(&id.to_string());
+            }
+        }
+        verdict
     }
 
     /// The verdict on the last restart once it is known, or as it stands after a few minutes.
@@ -146,28 +173,13 @@ impl ClientObserver {
 
             let restarts = self.leadership.read_periods();
             let began = Instant::now();
-            if self.is_poll_due(last_poll, &restarts, began) {
+            if last_poll.is_none_or(|poll| poll.is_next_due(&restarts, began)) {
                 self.poll(&mut pollers, &mut denied, &restarts, began).await;
-                last_poll = Some(FinishedPoll { ended: Instant::now(), took: began.elapsed() });
+                let ended = Instant::now();
+                let has_open_question = self.watch.lock().has_open_question(&restarts, ended);
+                last_poll = Some(FinishedPoll { ended, took: ended - began, has_open_question });
             }
         }
-    }
-
-    fn is_poll_due(&self, last_poll: Option<FinishedPoll>, restarts: &RestartPeriods, now: Instant) -> bool {
-        let is_learning = self.watch.lock().is_learning();
-        let Some(FinishedPoll { ended, took }) = last_poll else { return true };
-
-        let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
-        let shortest = if is_learning || is_judging { SHORT_PAUSE } else { LONG_PAUSE };
-        let longest = if is_learning { LEARNING_PAUSE_MAX } else { POLL_PAUSE_MAX };
-        let pause = (took * PAUSE_FACTOR).clamp(shortest, longest);
-        if now - ended >= pause {
-            return true;
-        }
-
-        // Poll at once if a restart has ended since the last poll began. That poll may have been slow because a broker
-        // hung, and the long pause after it must not delay the verdict.
-        restarts.last_end().is_some_and(|end| end > ended - took)
     }
 
     async fn poll(
@@ -178,7 +190,9 @@ impl ClientObserver {
         now: Instant,
     ) {
         let image = self.log.image();
-        let (watched, mut by_leader) = choose_partitions(&image);
+        let sizes = measure_topics(&image);
+        let chosen = self.watch.lock().choose_topics(&sizes, now);
+        let mut by_leader = sort_by_leader(&image, &chosen);
         pollers.retain(|id, poller| {
             image.cluster().broker(*id).is_some_and(|broker| !broker.fenced && BrokerRun::of(broker) == poller.run)
         });
@@ -190,27 +204,24 @@ impl ClientObserver {
 
         denied.forget_old(now);
         let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
-        let active_groups = &self.watch.lock().list_active_groups();
+        let watch = &self.watch;
         let reads = pollers.iter_mut().map(|(id, poller)| {
             let partitions = by_leader.remove(id).unwrap_or_default();
             let denied = &*denied;
-            async move { (*id, poller.read_activity(partitions, denied, active_groups, is_judging).await) }
+            async move { (*id, poller.read_activity(partitions, denied, watch, is_judging).await) }
         });
         let answers = join_all(reads).await;
 
-        let mut seen = ClusterActivity {
-            has_all_groups: image.cluster().brokers().count() == pollers.len(),
-            ..Default::default()
-        };
+        let mut seen = ClusterActivity::default();
         for (id, answer) in answers {
             match answer {
                 Some(answer) => answer.add_to(id, &mut seen, denied),
-                None => {
-                    seen.has_all_groups = false;
-                    seen.silent.insert(id);
-                }
+                None => _ = seen.silent.insert(id),
             }
         }
+        let has_all_groups =
+            image.cluster().brokers().all(|(id, broker)| broker.fenced || seen.listed_by.contains(&id));
+        seen.has_all_groups = has_all_groups;
 
         let mut silent = BTreeMap::<_, Vec<_>>::new();
         for (id, poller) in pollers.iter() {
@@ -222,11 +233,8 @@ impl ClientObserver {
             seen.unseen.push(format!("the clients of broker {} ({why})", abbreviate_list(ids, NAMED_MAX, ids.len())));
         }
         seen.unseen.extend(denied.describe());
-        if image.topics().partition_count() > WATCHED_MAX {
-            seen.unseen.push(format!("the topics beyond a sample with {WATCHED_MAX} partitions"));
-        }
 
-        self.watch.lock().note(seen, |name| watched.contains(name) && !denied.has_topic(name), now, restarts);
+        self.watch.lock().note(seen, now, restarts);
         if !restarts.is_under_way() {
             self.examine_transactions(pollers, image.cluster().brokers().count()).await;
         }
@@ -253,6 +261,24 @@ impl ClientObserver {
         }
         for (name, topic) in &mut self.watch.lock().topics {
             topic.note_transactions(ongoing.get(name), others, now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_poll_is_followed_by_a_long_pause_only_if_no_evidence_is_missing() {
+        let ended = Instant::now();
+        let restarts = RestartPeriods::default();
+        for (took, has_open_question, pause) in
+            [(0, false, 10), (4, false, 30), (0, true, 1), (2, true, 2), (9, true, 3)]
+        {
+            let poll = FinishedPoll { ended, took: Duration::from_secs(took), has_open_question };
+            let due = (0..60).find(|second| poll.is_next_due(&restarts, ended + Duration::from_secs(*second)));
+            assert_eq!(due, Some(pause), "after a poll of {took} s");
         }
     }
 }

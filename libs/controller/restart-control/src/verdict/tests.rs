@@ -41,6 +41,8 @@ struct ClientHistory {
     answers_from: i64,
     /// The seconds between two polls after the restart.
     poll_every: i64,
+    /// The second at which the controller is started. It knows of no restart that began before.
+    watched_from: i64,
 }
 
 const HEALTHY: ClientHistory = ClientHistory {
@@ -53,6 +55,7 @@ const HEALTHY: ClientHistory = ClientHistory {
     status: TransactionStatus::Abandoned,
     answers_from: 0,
     poll_every: 1,
+    watched_from: 0,
 };
 
 impl ClientHistory {
@@ -64,9 +67,10 @@ impl ClientHistory {
         let mut restarts = RestartPeriods::default();
         let judge_at = |at: i64| {
             let now = start + Duration::from_secs(at.cast_unsigned());
-            restarts.note(RESTART.contains(&at), now);
+            restarts.note(RESTART.contains(&at) && self.watched_from < RESTART.start, now);
             let roll = RollPosition { latest: (at > RESTART.start).then_some(NodeId(1)), has_remaining: true };
-            if at > RESTART.end && (at - RESTART.end - 1) % self.poll_every != 0 {
+            let is_between_polls = at > RESTART.end && (at - RESTART.end - 1) % self.poll_every != 0;
+            if at < self.watched_from || is_between_polls {
                 return watch.judge(roll, &restarts, accepted, now);
             }
             let is_in_kraft_mode = self.is_at_restarted_broker && at >= RESTART.end;
@@ -81,14 +85,15 @@ impl ClientHistory {
             let committed = Some(
                 commits.map(|(number, commits)| ((Arc::clone(&topic), PartitionId(number)), commits(at))).collect(),
             );
-            let group = GroupActivity { committed, has_members: at < self.has_members_until, is_in_kraft_mode };
+            let has_members = at < self.has_members_until;
+            let group = GroupActivity { is_asked: true, committed, has_members, is_in_kraft_mode };
             let seen = ClusterActivity {
                 topics: [(Arc::clone(&topic), offsets.collect())].into(),
                 groups: [("g".to_owned(), group)].into(),
                 silent: (RESTART.start..self.answers_from).contains(&at).then_some(NodeId(1)).into_iter().collect(),
                 ..ClusterActivity::default()
             };
-            watch.note(seen, |_| true, now, &restarts);
+            watch.note(seen, now, &restarts);
             let watched = watch.topics.get_mut("t").unwrap();
             if watched.has_unexamined_transaction(now) {
                 watched.note_transactions(None, self.status, now);
@@ -114,11 +119,14 @@ fn describe_coverage(coverage: &ClientCoverage) -> String {
         ("silent", &coverage.silent_topics),
         ("silent", &coverage.silent_partitions),
         ("idle", &coverage.idle_topics),
+        ("unasked", &coverage.unasked_topics),
         ("served", &coverage.served_groups),
+        ("stalled", &coverage.stalled_groups),
         ("partly stuck", &coverage.partly_stuck_groups),
         ("silent", &coverage.silent_groups),
         ("empty", &coverage.empty_groups),
         ("idle", &coverage.idle_groups),
+        ("unasked", &coverage.unasked_groups),
     ];
     let named = lists.iter().flat_map(|(label, list)| list.names.iter().map(move |name| format!("{label} {name}")));
     Vec::from_iter(named).join(", ")
@@ -137,7 +145,7 @@ fn silence_is_named_and_is_not_a_fault() {
         (
             "it has ended well before the restart",
             ClientHistory { writes: [|at| at.min(30); 2], commits: IDLE, ..HEALTHY },
-            0,
+            1,
             "silent t, idle g",
         ),
         (
@@ -160,6 +168,12 @@ fn silence_is_named_and_is_not_a_fault() {
         ),
         ("the consumer dies", silent, 30, "served t, silent g"),
         ("it leaves in good order", ClientHistory { has_members_until: 65, ..silent }, 1, "served t, empty g"),
+        (
+            "it commits without being a member",
+            ClientHistory { has_members_until: 0, ..HEALTHY },
+            5,
+            "served t, served g",
+        ),
         ("it commits every 30 s", ClientHistory { commits: |at| at / 30 * 30, ..HEALTHY }, 10, "served t, served g"),
     ];
     for (what, history, second, coverage) in rows {
@@ -171,12 +185,75 @@ fn silence_is_named_and_is_not_a_fault() {
 }
 
 #[test]
+fn the_verdict_waits_for_slow_polls_and_never_calls_a_busy_client_silent() {
+    let busy = ClientHistory {
+        writes: [|at| if at < 90 { at.min(65) } else { at }; 2],
+        commits: |at| if at < 90 { at.min(65) } else { at },
+        ..HEALTHY
+    };
+    let ended = ClientHistory { writes: [ENDS_AT_RESTART; 2], commits: ENDS_AT_RESTART, ..HEALTHY };
+    let rows = [
+        ("they are back at the third poll", ClientHistory { poll_every: 40, ..busy }, 41, "served t, served g"),
+        ("they have ended", ClientHistory { poll_every: 40, ..ended }, 41, "silent t, silent g"),
+    ];
+    for (what, history, second, coverage) in rows {
+        let verdicts = history.judge(300, &AcceptedFindings::default());
+        assert_eq!(find_outcome(&verdicts).0, second, "{what}");
+        assert_eq!(describe_coverage(&verdicts[80 + second].coverage), coverage, "{what}");
+        assert_eq!(describe_coverage(&verdicts[80].coverage), "unasked t, unasked g", "{what}");
+    }
+}
+
+#[test]
+fn what_is_not_read_within_two_minutes_is_not_asked() {
+    let ended = ClientHistory { writes: [|at| at.min(80); 2], commits: |at| at.min(80), poll_every: 999, ..HEALTHY };
+    let verdicts = ended.judge(300, &AcceptedFindings::default());
+    assert_eq!(find_outcome(&verdicts).0, 120);
+    assert_eq!(describe_coverage(&verdicts[200].coverage), "unasked t, unasked g");
+    assert_eq!(verdicts[200].coverage.undecided_groups.names, ["g"]);
+}
+
+#[test]
+fn a_group_has_stalled_only_with_members_and_new_messages() {
+    let stopped = ClientHistory { commits: ENDS_AT_RESTART, ..HEALTHY };
+    let rebooted = ClientHistory { watched_from: 100, ..stopped };
+    let slow: OffsetCurve = |at| if at < 200 { at.min(100) } else { (at - 200) / 150 * 150 + 200 };
+    let rows = [
+        ("it has stopped", stopped, 200, "stalled g", 0),
+        ("it may only be slow", stopped, 130, "silent g", 1),
+        (
+            "it stops long after the restart",
+            ClientHistory { commits: |at| at.min(200), ..HEALTHY },
+            300,
+            "stalled g",
+            0,
+        ),
+        ("no message has come", ClientHistory { writes: [ENDS_AT_RESTART; 2], ..stopped }, 200, "silent g", 0),
+        ("its job has ended", ClientHistory { has_members_until: 70, ..stopped }, 200, "empty g", 0),
+        ("it has never committed", ClientHistory { commits: IDLE, ..HEALTHY }, 200, "idle g", 0),
+        ("it commits once a minute", ClientHistory { commits: |at| at / 60 * 60, ..HEALTHY }, 239, "served g", 0),
+        ("it has paused for almost as long before", ClientHistory { commits: slow, ..HEALTHY }, 340, "served g", 0),
+        ("the controller has just been started", rebooted, 102, "unasked g", 1),
+        ("it sees new messages come", rebooted, 130, "idle g", 1),
+        ("they stay uncommitted", rebooted, 200, "stalled g", 0),
+        ("it sees none come", ClientHistory { writes: [|_| 99; 2], ..rebooted }, 200, "idle g", 0),
+        ("it sees commits", ClientHistory { watched_from: 100, ..HEALTHY }, 200, "served g", 0),
+    ];
+    for (what, history, second, expected, undecided) in rows {
+        let coverage = history.judge(second + 1, &AcceptedFindings::default()).pop().unwrap().coverage;
+        assert_eq!(describe_coverage(&coverage).rsplit(", ").next(), Some(expected), "{what}");
+        assert_eq!(coverage.undecided_groups.count, undecided, "{what}");
+    }
+}
+
+#[test]
 fn a_group_that_leaves_new_messages_alone_is_not_called_served() {
     let stuck = ClientHistory { other_commits: ENDS_AT_RESTART, ..HEALTHY };
     let rows = [
         ("it reads both partitions", ClientHistory { other_commits: STEADY, ..HEALTHY }, "served g"),
         ("it lags behind", ClientHistory { other_commits: |at| at / 2, ..HEALTHY }, "served g"),
         ("it has stopped reading one", stuck, "partly stuck g"),
+        ("its members have left since", ClientHistory { has_members_until: 150, ..stuck }, "served g"),
         ("it has done so long ago", HEALTHY, "served g"),
         ("only a marker follows there", ClientHistory { writes: [STEADY, |at| at.min(66)], ..stuck }, "served g"),
         (
@@ -275,7 +352,7 @@ fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
                     PartitionOffsets { high_watermark: at, last_stable: at, is_in_kraft_mode: false },
                 )];
                 let seen = ClusterActivity { topics: [(Arc::from("t"), offsets)].into(), ..ClusterActivity::default() };
-                watch.note(seen, |_| true, now, &restarts);
+                watch.note(seen, now, &restarts);
             }
             watch.judge(RollPosition { latest: None, has_remaining: true }, &restarts, &accepted, now)
         };

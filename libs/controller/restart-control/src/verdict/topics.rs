@@ -7,6 +7,7 @@ use metadata_core::id::PartitionId;
 use tokio::time::Instant;
 
 use super::moves::{OffsetMoves, OffsetUsage};
+use super::turns::Turn;
 use crate::periods::{BUSY_PAUSE_MAX, RestartPeriods};
 
 /// How long a transaction may stay open after a restart. By default a coordinator aborts one after 70 s.
@@ -180,6 +181,7 @@ impl PartitionWatch {
 /// One topic.
 #[derive(Debug, Default)]
 pub(super) struct TopicWatch {
+    pub(super) turn: Turn,
     partitions: BTreeMap<PartitionId, PartitionWatch>,
 }
 
@@ -190,7 +192,9 @@ pub(super) struct TopicUsage {
     pub(super) is_written_on_zookeeper: bool,
     /// The partitions that were written before the last restart, but not since.
     pub(super) silent: Vec<PartitionId>,
-    /// Whether one of the silent partitions was busy, and may be written again at any moment.
+    /// Whether the readings of some partition are too few to tell.
+    pub(super) is_unasked: bool,
+    /// Whether a partition was busy, and may be written again at any moment.
     pub(super) is_awaited: bool,
     /// Whether the topic was ever written, even before the watch began.
     pub(super) has_offsets: bool,
@@ -207,12 +211,23 @@ fn find_worst(states: impl Iterator<Item = (PartitionId, DelayState)>) -> Judged
 }
 
 impl TopicWatch {
+    pub(super) fn new(turn: Turn) -> Self {
+        Self { turn, partitions: BTreeMap::new() }
+    }
+
     /// Records the offsets that one poll has seen.
     pub(super) fn note(&mut self, seen: &[(PartitionId, PartitionOffsets)], now: Instant, restarts: &RestartPeriods) {
         for (number, offsets) in seen {
             let partition = self.partitions.entry(*number).or_insert_with(|| PartitionWatch::new(*offsets, now));
             partition.note(*offsets, now, restarts);
         }
+        if seen.len() >= self.partitions.len() {
+            self.turn.note_answer();
+        }
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.partitions.values().any(|partition| partition.writes.has_moved_lately() || partition.held.is_some())
     }
 
     pub(super) fn find_last_stable_offset(&self, number: PartitionId) -> Option<i64> {
@@ -226,20 +241,20 @@ impl TopicWatch {
     }
 
     pub(super) fn judge_writes(&self, restarts: &RestartPeriods, now: Instant) -> TopicUsage {
-        let mut usage = TopicUsage::default();
+        let mut usage = TopicUsage { is_unasked: self.partitions.is_empty(), ..TopicUsage::default() };
         for (number, partition) in &self.partitions {
             if partition.offsets.high_watermark > 0 {
                 usage.has_offsets = true;
             }
-            match partition.writes.judge(restarts, now) {
+            match partition.writes.judge(restarts) {
                 OffsetUsage::Idle => {}
                 OffsetUsage::InUse if partition.is_written_in_kraft_mode => usage.is_written_in_kraft_mode = true,
                 OffsetUsage::InUse => usage.is_written_on_zookeeper = true,
                 OffsetUsage::Silent => usage.silent.push(*number),
-                OffsetUsage::Awaited => {
-                    usage.silent.push(*number);
-                    usage.is_awaited = true;
-                }
+                OffsetUsage::NotAsked => usage.is_unasked = true,
+            }
+            if partition.writes.is_awaited(restarts, now) {
+                usage.is_awaited = true;
             }
         }
 

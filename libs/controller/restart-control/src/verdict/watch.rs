@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use control_protocol::verdict::{AwaitedEvidence, ClientCoverage, ClientFault, ClientVerdict, NameSample};
 use diagnostics::{Acceptance, AcceptedFindings, Code};
-use kafka_wire::client::PartitionName;
+use kafka_wire::client::{ListedGroup, PartitionName};
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use super::groups::{GroupActivity, GroupWatch};
-use super::moves::OffsetUsage;
+use super::groups::{GroupActivity, GroupProgress, GroupWatch};
+use super::moves::{OffsetUsage, READINGS_AWAITED_FOR};
 use super::topics::{DelayState, PartitionOffsets, TopicWatch, UNSEEN_AFTER};
+use super::turns::{Turn, TurnCandidate, choose_turns};
 use crate::periods::RestartPeriods;
 
 /// No broker is restarted until the clients have been watched for `BASELINE_MIN`. While it is not known whether an open
@@ -23,6 +24,14 @@ const BASELINE_MAX: Duration = Duration::from_secs(60);
 
 /// How many polls must have followed the first, however slow they are. It takes two to see that transactions end.
 const LATER_POLLS_MIN: u32 = 2;
+
+/// How many partitions one poll asks for in the whole cluster. Topics are taken whole.
+const PARTITIONS_PER_POLL: usize = 50_000;
+
+/// How many committed offsets one poll asks a broker for, and how many a group counts as at least. So a poll asks a
+/// broker for up to 2,000 groups.
+const COMMITS_PER_POLL: usize = 50_000;
+const GROUP_COST_MIN: usize = 25;
 
 /// Groups that have vanished are remembered only while there are fewer groups than this, because any client can make up
 /// names.
@@ -43,7 +52,9 @@ pub(super) struct ClusterActivity {
     pub(super) topics: BTreeMap<Arc<str>, Vec<(PartitionId, PartitionOffsets)>>,
     /// Each group that a broker has listed.
     pub(super) groups: BTreeMap<String, GroupActivity>,
-    /// Whether every broker has listed its groups, so that a missing one has vanished.
+    /// The brokers that have listed their groups.
+    pub(super) listed_by: BTreeSet<NodeId>,
+    /// Whether every unfenced broker has, so that a missing group has vanished.
     pub(super) has_all_groups: bool,
     /// Brokers that have not answered.
     pub(super) silent: BTreeSet<NodeId>,
@@ -62,6 +73,38 @@ pub(super) struct RollPosition {
     pub(super) has_remaining: bool,
 }
 
+/// The topics and groups of which more polls will show more.
+#[derive(Debug, Default)]
+struct OpenQuestions {
+    /// Those that were busy until the last restart, and may be used again at any moment.
+    busy_topics: NameSample,
+    busy_groups: NameSample,
+    /// How many others have not been read often enough, although their brokers answer.
+    unread_topics: usize,
+    unread_groups: usize,
+}
+
+impl OpenQuestions {
+    fn has_busy(&self) -> bool {
+        self.busy_topics.count + self.busy_groups.count > 0
+    }
+
+    fn has_unread(&self) -> bool {
+        self.unread_topics + self.unread_groups > 0
+    }
+
+    fn list_awaited(self, restarts: &RestartPeriods, now: Instant) -> Vec<AwaitedEvidence> {
+        let mut awaited = Vec::new();
+        if self.has_unread() && restarts.last_end().is_some_and(|end| now < end + READINGS_AWAITED_FOR) {
+            awaited.push(AwaitedEvidence::Readings { topics: self.unread_topics, groups: self.unread_groups });
+        }
+        if self.has_busy() {
+            awaited.push(AwaitedEvidence::Usage { topics: self.busy_topics, groups: self.busy_groups });
+        }
+        awaited
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct ClientWatch {
     /// The first poll that has seen a partition.
@@ -71,47 +114,90 @@ pub(super) struct ClientWatch {
     later_polls: u32,
     pub(super) topics: BTreeMap<Arc<str>, TopicWatch>,
     groups: BTreeMap<String, GroupWatch>,
+    /// Whether a broker was in KRaft mode already when the watch began, as after a reboot of this controller.
+    has_missed_restarts: bool,
+    /// The brokers that have listed their groups at the last poll, and whether those were all.
+    pub(super) listed_by: BTreeSet<NodeId>,
+    has_all_groups: bool,
     loading_since: BTreeMap<NodeId, Instant>,
     silent: BTreeSet<NodeId>,
     unseen: Vec<String>,
 }
 
 impl ClientWatch {
-    /// Records a poll that began `now`, and forgets the topics for which `is_watched` is false.
-    pub(super) fn note(
-        &mut self,
-        seen: ClusterActivity,
-        is_watched: impl Fn(&str) -> bool,
-        now: Instant,
-        restarts: &RestartPeriods,
-    ) {
+    /// Takes the cluster's topics with their numbers of partitions, and returns those whose turn it is in the poll that
+    /// begins `now`.
+    pub(super) fn choose_topics(&mut self, sizes: &BTreeMap<Arc<str>, usize>, now: Instant) -> BTreeSet<Arc<str>> {
+        self.topics.retain(|name, _| sizes.contains_key(name));
+        let turn = Turn::new(self.polled_at.and(Some(now)));
+        let mut candidates = Vec::new();
+        for (name, size) in sizes {
+            let topic = self.topics.entry(Arc::clone(name)).or_insert_with(|| TopicWatch::new(turn));
+            candidates.push(TurnCandidate { name, turn: topic.turn, cost: *size, is_busy: topic.is_busy() });
+        }
+
+        let mut chosen = BTreeSet::new();
+        for name in choose_turns(candidates, PARTITIONS_PER_POLL) {
+            if let Some(topic) = self.topics.get_mut(name) {
+                topic.turn.note_question(now);
+            }
+            chosen.insert(Arc::clone(name));
+        }
+        chosen
+    }
+
+    /// Those of one broker's groups whose turn it is, the busy ones first.
+    pub(super) fn choose_groups<'a>(&self, listed: &'a [ListedGroup]) -> Vec<&'a str> {
+        let mut candidates = Vec::new();
+        for ListedGroup { name, .. } in listed {
+            let mut candidate =
+                TurnCandidate { name: name.as_str(), turn: Turn::default(), cost: GROUP_COST_MIN, is_busy: false };
+            if let Some(group) = self.groups.get(name) {
+                candidate.turn = group.turn;
+                candidate.cost = group.count_partitions().max(GROUP_COST_MIN);
+                candidate.is_busy = group.commits.has_moved_lately();
+            }
+            candidates.push(candidate);
+        }
+        choose_turns(candidates, COMMITS_PER_POLL)
+    }
+
+    /// Records a poll that began `now`.
+    pub(super) fn note(&mut self, seen: ClusterActivity, now: Instant, restarts: &RestartPeriods) {
         if self.began.is_some() {
             self.later_polls = self.later_polls.saturating_add(1);
         }
         if self.began.is_none() && !seen.topics.is_empty() {
             self.began = Some(now);
+            self.has_missed_restarts = seen.topics.values().flatten().any(|(_, offsets)| offsets.is_in_kraft_mode);
         }
 
-        self.topics.retain(|name, _| is_watched(name));
         for (name, partitions) in seen.topics {
             self.topics.entry(name).or_default().note(&partitions, now, restarts);
         }
 
-        if seen.has_all_groups {
-            let has_room = self.groups.len() < REMEMBERED_GROUPS_MAX;
-            self.groups.retain(|name, group| {
-                if seen.groups.contains_key(name) {
-                    return true;
-                }
-                group.has_members = false;
-                has_room && group.commits.count > 0
-            });
-        }
+        // During a restart a group may be between two coordinators.
+        let has_all_groups = seen.has_all_groups && !restarts.is_under_way();
+        let has_room = self.groups.len() < REMEMBERED_GROUPS_MAX;
+        self.groups.retain(|name, group| {
+            if seen.groups.contains_key(name) {
+                return true;
+            }
+            if !has_all_groups {
+                group.note_unlisted();
+                return true;
+            }
+            group.note_vanished(now);
+            has_room && group.commits.count > 0
+        });
 
+        let turn = Turn::new(self.has_all_groups.then_some(now));
         let find_end = |(topic, number): &PartitionName| self.topics.get(topic)?.find_last_stable_offset(*number);
         for (name, group) in seen.groups {
-            self.groups.entry(name).or_insert_with(|| GroupWatch::new(now)).note(group, find_end, now);
+            self.groups.entry(name).or_insert_with(|| GroupWatch::new(turn, now)).note(group, find_end, now);
         }
+        self.listed_by = seen.listed_by;
+        self.has_all_groups = has_all_groups;
 
         let since = |id| (id, self.loading_since.get(&id).copied().unwrap_or(now));
         self.loading_since = seen.loading.into_iter().map(since).collect();
@@ -120,9 +206,10 @@ impl ClientWatch {
         self.unseen = seen.unseen;
     }
 
-    /// The groups that were seen to commit.
-    pub(super) fn list_active_groups(&self) -> BTreeSet<String> {
-        self.groups.iter().filter(|(_, group)| group.commits.count > 0).map(|(name, _)| name.clone()).collect()
+    /// Whether the verdict lacks evidence that more polls will bring.
+    pub(super) fn has_open_question(&self, restarts: &RestartPeriods, now: Instant) -> bool {
+        let (_, questions) = self.measure_coverage(restarts, now);
+        questions.has_busy() || questions.has_unread() || self.is_learning()
     }
 
     /// Whether the baseline is still being measured, so that it is too early for a restart. False if no broker reports
@@ -152,7 +239,7 @@ impl ClientWatch {
             unseen: self.unseen.clone(),
             ..ClientVerdict::default()
         };
-        let (coverage, awaited_usage) = self.measure_coverage(restarts, now);
+        let (coverage, questions) = self.measure_coverage(restarts, now);
         verdict.coverage = coverage;
 
         let mut unseen_transactions = Vec::new();
@@ -169,7 +256,7 @@ impl ClientWatch {
             // Wait for the restarted broker to answer, because the name of a new pod takes a while to appear in DNS.
             verdict.awaited.push(AwaitedEvidence::BrokerAnswer(id));
         } else if roll.latest.is_some() {
-            verdict.awaited.extend(awaited_usage);
+            verdict.awaited.extend(questions.list_awaited(restarts, now));
             unseen_transactions = self.judge_transactions(&mut verdict, restarts, accepted, now);
             self.judge_coordinators(&mut verdict, accepted, now);
         }
@@ -194,9 +281,8 @@ impl ClientWatch {
         verdict
     }
 
-    /// Sorts the topics and groups by how they were used since the last restart. Also returns those that were busy
-    /// before it, and may be used again at any moment.
-    fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, Option<AwaitedEvidence>) {
+    /// Sorts the topics and groups by how they were used since the last restart.
+    fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, OpenQuestions) {
         let began = self.began.unwrap_or(now);
         let since = match restarts.last() {
             Some(restart) => restart.end.max(began),
@@ -207,16 +293,26 @@ impl ClientWatch {
             seconds_since_restart: (now - since).as_secs(),
             ..ClientCoverage::default()
         };
-        let mut awaited_topics = NameSample::default();
-        let mut awaited_groups = NameSample::default();
+        let mut questions = OpenQuestions::default();
+        self.sort_topics(&mut coverage, &mut questions, restarts, now);
+        self.sort_groups(&mut coverage, &mut questions, restarts, now);
+        (coverage, questions)
+    }
 
+    fn sort_topics(
+        &self,
+        coverage: &mut ClientCoverage,
+        questions: &mut OpenQuestions,
+        restarts: &RestartPeriods,
+        now: Instant,
+    ) {
         for (name, topic) in &self.topics {
             if is_internal_topic(name) {
                 continue;
             }
             let usage = topic.judge_writes(restarts, now);
             if usage.is_awaited {
-                awaited_topics.add(name);
+                questions.busy_topics.add(name);
             }
             if usage.is_written_in_kraft_mode || usage.is_written_on_zookeeper {
                 for number in &usage.silent {
@@ -227,32 +323,55 @@ impl ClientWatch {
                 coverage.served_topics.add(name);
             } else if usage.is_written_on_zookeeper {
                 coverage.topics_on_zookeeper += 1;
+            } else if usage.is_unasked {
+                if topic.turn.is_new(now) {
+                    continue;
+                }
+                coverage.unasked_topics.add(name);
+                if topic.turn.is_answered() && !usage.is_awaited {
+                    questions.unread_topics += 1;
+                }
             } else if !usage.silent.is_empty() {
                 coverage.silent_topics.add(name);
             } else if usage.has_offsets {
                 coverage.idle_topics.add(name);
             }
         }
+    }
 
+    fn sort_groups(
+        &self,
+        coverage: &mut ClientCoverage,
+        questions: &mut OpenQuestions,
+        restarts: &RestartPeriods,
+        now: Instant,
+    ) {
         for (name, group) in &self.groups {
-            let usage = group.commits.judge(restarts, now);
-            if usage == OffsetUsage::Awaited && group.has_members {
-                awaited_groups.add(name);
+            let is_awaited = group.commits.is_awaited(restarts, now) && !group.is_deserted();
+            if is_awaited {
+                questions.busy_groups.add(name);
             }
-            match usage {
+            let progress = group.judge_progress(restarts, self.has_missed_restarts, now);
+            if progress == GroupProgress::Undecided {
+                coverage.undecided_groups.add(name);
+            }
+            match group.commits.judge(restarts) {
+                _ if progress == GroupProgress::Stalled => coverage.stalled_groups.add(name),
+                _ if progress == GroupProgress::PartlyStuck => coverage.partly_stuck_groups.add(name),
                 OffsetUsage::Idle => coverage.idle_groups.add(name),
-                OffsetUsage::InUse if group.is_partly_stuck => coverage.partly_stuck_groups.add(name),
                 OffsetUsage::InUse if group.is_in_kraft_mode => coverage.served_groups.add(name),
                 OffsetUsage::InUse => coverage.groups_on_zookeeper += 1,
-                OffsetUsage::Awaited | OffsetUsage::Silent if group.has_members => coverage.silent_groups.add(name),
-                OffsetUsage::Awaited | OffsetUsage::Silent => coverage.empty_groups.add(name),
+                OffsetUsage::Silent if group.has_members() => coverage.silent_groups.add(name),
+                OffsetUsage::Silent => coverage.empty_groups.add(name),
+                OffsetUsage::NotAsked if group.turn.is_new(now) => {}
+                OffsetUsage::NotAsked => {
+                    coverage.unasked_groups.add(name);
+                    if group.is_answered() && !is_awaited {
+                        questions.unread_groups += 1;
+                    }
+                }
             }
         }
-
-        if awaited_topics.count + awaited_groups.count == 0 {
-            return (coverage, None);
-        }
-        (coverage, Some(AwaitedEvidence::Usage { topics: awaited_topics, groups: awaited_groups }))
     }
 
     /// Adds to the verdict the transactions that hang, or may hang. Returns the topics for which the brokers don't

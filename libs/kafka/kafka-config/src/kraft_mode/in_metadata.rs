@@ -16,6 +16,11 @@ use crate::definitions::{ConfigDefs, ConfigRefusal};
 pub const DROPPED_TOPIC_CONFIGS: [&str; 3] =
     ["message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"];
 
+/// Whether this value of a limit is `Long.MAX_VALUE`, which Kafka uses for "no limit".
+pub fn is_unlimited(value: &str) -> bool {
+    value.trim().parse::<i64>() == Ok(i64::MAX)
+}
+
 /// Whether brokers of Kafka 4 start if a topic or a broker has this config, given that Kafka 3.9 accepts it.
 ///
 /// # Errors
@@ -168,7 +173,11 @@ pub fn translate_all_configs(image: &MetadataImage) -> Vec<TranslatedConfig> {
                 value: Some(value.clone()),
                 ..ConfigRecord::default()
             };
-            if let (replacements, Some(change)) = translate(original.clone(), |other| entries.0.contains_key(other)) {
+            // Kafka 3 can't tell "no limit" from "not set", so the old limit applies to such a side too
+            // (`LogConfig.getMessageTimestampAfterMaxMs`).
+            let is_set =
+                |other: &str| entries.0.get(other).is_some_and(|own| !is_unlimited(own) || is_unlimited(value));
+            if let (replacements, Some(change)) = translate(original.clone(), is_set) {
                 all.push(TranslatedConfig { original, replacements, change });
             }
         }

@@ -52,22 +52,17 @@ impl BrokerConnection {
         self.link.ask(request, version, self.own_id).await
     }
 
-    /// Sends the same request `count` times, without waiting for each response. After an error the connection can't be
+    /// Sends several requests, without waiting for each response. After an error the connection can't be
     /// used any more.
     ///
     /// # Errors
     /// As [`Self::ask`]. Some of the requests may have taken effect.
-    pub async fn ask_pipelined<R>(
-        &mut self,
-        request: &R,
-        count: usize,
-        version: i16,
-    ) -> Result<Vec<R::Response>, ChannelError>
+    pub async fn ask_pipelined<R>(&mut self, requests: &[R], version: i16) -> Result<Vec<R::Response>, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        self.link.ask_pipelined(request, count, version, self.own_id).await
+        self.link.ask_pipelined(requests, version, self.own_id).await
     }
 }
 

@@ -69,18 +69,17 @@ impl BrokerLink {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let mut answers = self.ask_pipelined(request, 1, version, own_id).await?;
+        let mut answers = self.ask_pipelined(std::slice::from_ref(request), version, own_id).await?;
         answers.pop().ok_or_else(|| ChannelError::Transient("it sent no response".to_owned()))
     }
 
-    /// Sends the same request `count` times before it reads the first response, which saves a round trip for each.
+    /// Sends all requests before it reads the first response, which saves a round trip for each.
     ///
     /// # Errors
     /// As [`Self::ask`]. Some of the requests may have taken effect.
     pub(super) async fn ask_pipelined<R>(
         &mut self,
-        request: &R,
-        count: usize,
+        requests: &[R],
         version: i16,
         own_id: NodeId,
     ) -> Result<Vec<R::Response>, ChannelError>
@@ -91,7 +90,7 @@ impl BrokerLink {
         let time_limit = self.response_timeout;
         let exchange = async {
             let mut expected_id = self.correlation_id;
-            for _ in 0..count {
+            for request in requests {
                 self.correlation_id = self.correlation_id.wrapping_add(1);
                 let frame = encode_request(request, version, self.correlation_id, own_id)?;
                 let written = self.stream.write_all(&frame).await;
@@ -102,7 +101,7 @@ impl BrokerLink {
             self.detect_tls_alert(written).await?;
 
             let mut answers = Vec::new();
-            for _ in 0..count {
+            for _ in requests {
                 expected_id = expected_id.wrapping_add(1);
                 answers.push(parse_response::<R>(self.read::<R>().await?, version, expected_id)?);
             }

@@ -8,10 +8,10 @@ use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 
 use self::keys::{
-    ADVERTISED_LISTENERS, AUTHORIZER, AUTO_CREATE_TOPICS, CLIENT_AUTH, CONTROL_PLANE, ENABLED_MECHANISMS,
-    INTER_BROKER_LISTENER, INTER_BROKER_MECHANISM, INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES, KERBEROS_SERVICE,
-    LISTENERS, MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP, PROTOCOL_VERSION,
-    SET_ACL, TIERED,
+    ADVERTISED_LISTENERS, AUTHORIZER, AUTO_CREATE_TOPICS, CLIENT_AUTH, CONSUMER_QUOTA, CONTROL_PLANE,
+    ENABLED_MECHANISMS, INTER_BROKER_LISTENER, INTER_BROKER_MECHANISM, INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES,
+    KERBEROS_SERVICE, LISTENERS, MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PRODUCER_QUOTA,
+    PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
@@ -29,7 +29,7 @@ pub mod keys {
     /// Determines the listener between brokers if [`INTER_BROKER_LISTENER`] is not set.
     pub(crate) const INTER_BROKER_SECURITY_PROTOCOL: &str = "security.inter.broker.protocol";
     /// The addresses that it binds.
-    pub(crate) const LISTENERS: &str = "listeners";
+    pub const LISTENERS: &str = "listeners";
     /// The addresses that it gives to clients, if they differ from those it binds.
     pub const ADVERTISED_LISTENERS: &str = "advertised.listeners";
     /// If empty, a certificate need not name its host.
@@ -54,12 +54,18 @@ pub mod keys {
     pub const SET_ACL: &str = "zookeeper.set.acl";
     /// Confluent Server's default for new topics.
     pub const TIERED: &str = "confluent.tier.enable";
+    /// Kafka 2's quota for producers that have no dynamic one.
+    pub const PRODUCER_QUOTA: &str = "quota.producer.default";
+    /// Kafka 2's quota for consumers that have no dynamic one.
+    pub const CONSUMER_QUOTA: &str = "quota.consumer.default";
     /// The default for topics.
     pub(crate) const MIN_IN_SYNC: &str = "min.insync.replicas";
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const RELEVANT_KEYS: [&str; 22] = [
+const RELEVANT_KEYS: [&str; 24] = [
+    PRODUCER_QUOTA,
+    CONSUMER_QUOTA,
     AUTO_CREATE_TOPICS,
     MESSAGE_FORMAT,
     ADVERTISED_LISTENERS,

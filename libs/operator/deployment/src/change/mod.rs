@@ -33,6 +33,22 @@ pub struct MachineChange {
     pub(crate) steps: Vec<MachineStep>,
 }
 
+impl MachineChange {
+    /// The script that runs only the checks, without the lock.
+    fn render_checks(&self) -> ShellScript {
+        self.checks.iter().cloned().fold(self.script.clone(), ShellScript::then)
+    }
+
+    /// Runs only the checks. The inner failure is that of a check.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub(crate) async fn run_checks(&self) -> Result<Result<(), Failure>, Failure> {
+        let purpose = format!("see whether it is possible to {}", self.purpose);
+        Ok(self.machine.deliver(&purpose, &self.render_checks()).await?.map(drop))
+    }
+}
+
 /// A reading of a machine's clock, with which a deadline on our clock can be converted to that machine's time.
 #[derive(Clone, Copy)]
 pub(crate) struct ClockReading {

@@ -96,7 +96,7 @@ fn render_is_done_test(action: &StepAction) -> ShellCommand {
 
 /// The checks of a change, and then a report of each step that is due, by its number in `steps`.
 fn render_inspection(change: &MachineChange, steps: &[&MachineStep]) -> ShellScript {
-    let mut script = change.checks.iter().cloned().fold(change.script.clone(), ShellScript::then);
+    let mut script = change.render_checks();
     for (number, step) in steps.iter().enumerate() {
         let mut report = shell_command!("emit due-{} </dev/null", number);
         if let StepAction::WriteFile { path, content, .. } = &step.action {

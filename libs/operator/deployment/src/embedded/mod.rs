@@ -22,7 +22,8 @@ use kafka_config::{Properties, TargetRelease};
 use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;
 use rollout::port::{
-    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
+    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, ReturnTrial, SwitchOrder, SwitchOutcome,
+    SwitchTarget,
 };
 use tokio::time::Instant;
 
@@ -33,6 +34,7 @@ use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate};
 
 const METRICS_UNREAD: &str = "a program that restarts the brokers itself gives no access to their metrics";
 const NO_SMOKE_TEST: &str = "the new release was not tried with the new file, because the program starts the broker";
+const ONLY_FILES_TRIED: &str = "neither the old release nor the brokers' own ZooKeeper addresses were tried";
 
 /// The program's access to the brokers.
 #[async_trait(?Send)]
@@ -217,6 +219,11 @@ impl BrokerServers for EmbeddedBrokers<'_> {
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
         Ok(Box::new(PlannedSwitch { brokers: self, id, order }))
+    }
+
+    async fn try_return(&self, id: NodeId, order: &SwitchOrder) -> Result<ReturnTrial, Failure> {
+        self.plan_switch(id, order).await?;
+        Ok(ReturnTrial::Passed { limit: Some(ONLY_FILES_TRIED) })
     }
 
     async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure> {

@@ -538,11 +538,14 @@ impl<'a> ControllerHost<'a> {
         Ok(output.bytes("audit").unwrap_or_default().to_vec())
     }
 
-    /// The page of `controller report` for this directory, with this audit log.
-    pub async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
+    /// The page of `controller report` for this directory, with this audit log and this copy of the record.
+    pub async fn make_report(&self, audit_log: &[u8], record: &[u8]) -> Result<String, Failure> {
         let accept_flags: ShellCommand =
             self.file.accept.iter().map(|acceptance| shell_command!(" --accept {}", acceptance.to_string())).collect();
-        let report = shell_command!("make_report {} --name={}{}", encode(audit_log), name, accept_flags);
+        let mut report = shell_command!("make_report {} {}{}", encode(audit_log), encode(record), accept_flags);
+        if let Some(name) = self.file.name_cluster() {
+            report += shell_command!(" --name={}", name);
+        }
         Ok(self.machine.run_to_end("make the report", &self.script().then(report)).await?.text("page"))
     }
 

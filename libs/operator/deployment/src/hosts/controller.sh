@@ -142,12 +142,13 @@ try_retry_jar() {
 # Reports the object of a verb, whatever its exit code.
 run_verb() { as_user "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
 
-# Reports the page of `controller report`. $1 is the encoded audit log, and further flags follow.
+# Reports the page of `controller report`. $1 is the encoded audit log, $2 the encoded record, and further flags follow.
 make_report() {
     begin_scratch
     decode "$1" | write_scratch audit.jsonl
-    shift
-    page=$(as_user "$program" controller report "$@" --data-dir "$data" --audit-log "$scratch/audit.jsonl" --to -)
+    decode "$2" | write_scratch record.json
+    shift 2
+    page=$(as_user "$program" controller report "$@" --data-dir "$data" --audit-log "$scratch/audit.jsonl" --record "$scratch/record.json" --to -)
     printf %s "$page" | emit page
 }
 

@@ -9,6 +9,7 @@
 //! - [`ControllerHost`] inspects a controller's machine, `controller_plan` plans the changes there, and `units` renders
 //!   the services;
 //! - `watcher` reaches a broker's forwarding agent, and plans the service that attaches it after each restart;
+//! - `record_copy` keeps the record of the migration on a controller's machine;
 //! - `retry_jar` keeps requests from failing while Kafka's controller loads its ACLs;
 //! - `later_changes` checks what operators have changed since the end of the migration;
 //! - `inspection` parses what the scripts report about any machine.
@@ -30,6 +31,7 @@ mod launch;
 pub(crate) mod log_listing;
 mod old_release;
 mod plugin_smoke_test;
+mod record_copy;
 pub(crate) mod refusal_log;
 mod release_smoke_test;
 mod retry_jar;

@@ -50,6 +50,11 @@ impl BrokerHost<'_> {
         MachineChange { machine: self.found.machine.clone(), script: self.script(), purpose, lock, checks, steps }
     }
 
+    /// Whether its service or our launcher starts it, so that a launch can be tried.
+    pub(crate) fn has_known_launch(&self) -> bool {
+        self.unit.is_some() || self.file.commands.uses_launcher()
+    }
+
     /// Does the slow work of a switch, and changes nothing. The inner failure says why the broker would not start.
     ///
     /// # Errors
@@ -82,8 +87,7 @@ impl BrokerHost<'_> {
             }
             SwitchTarget::ZooKeeperMode => {
                 let old = read_old_process()?;
-                let has_our_launch = self.unit.is_some() || self.file.commands.uses_launcher();
-                let must_try_old_launch = self.is_running() && has_our_launch;
+                let must_try_old_launch = self.is_running() && self.has_known_launch();
                 if let Some(old) = &old
                     && must_try_old_launch
                     && let Some(refusal) = self.try_old_launch(old).await?

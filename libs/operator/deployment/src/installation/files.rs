@@ -72,6 +72,7 @@ async fn save_broker(setup: &MigrationSetup, id: NodeId) -> Result<InstalledServ
         java_home: broker.java().map(|java| java.home).unwrap_or_default(),
         settings: parse_settings(&output, &config)?,
         old_settings: parse_settings(&output, "old").unwrap_or_default(),
+        logs_allowed_operations: false,
         files: save_copies(setup, broker.host(), &output)?,
     })
 }
@@ -85,6 +86,7 @@ async fn save_controller(setup: &MigrationSetup, controller: &ControllerHost<'_>
     let script = ShellScript::new(FUNCTIONS).for_user(&controllers.user).then(reading);
     let output =
         RemoteMachine::new(&setup.file.reach, controller.host())?.run("read the files that stay", &script).await?;
+    let logging_file = format!("{}/log4j2.properties", controllers.directory);
     Ok(InstalledServer {
         id,
         host: controller.host().to_owned(),
@@ -92,6 +94,7 @@ async fn save_controller(setup: &MigrationSetup, controller: &ControllerHost<'_>
         java_home: controller.find_release().await?.java_home().to_owned(),
         settings: parse_settings(&output, &config)?,
         old_settings: Properties::new(),
+        logs_allowed_operations: output.text(&logging_file).contains("kafka.authorizer.logger"),
         files: save_copies(setup, controller.host(), &output)?,
     })
 }

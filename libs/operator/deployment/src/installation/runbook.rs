@@ -1,6 +1,8 @@
 //! The page in the folder `installation`. It has no secret. Pure.
 
 use kafka_config::Properties;
+use kafka_wire::client::{BrokerSettings, keys};
+use launch::ControllerLaunch;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
@@ -8,6 +10,7 @@ use metadata_core::shell_command;
 use super::difference::{BrokerSettingsPair, group_differences};
 use super::page::fill_runbook;
 use crate::hosts::{kafka_service, locate_kafka_unit, locate_starter};
+use crate::machine::is_shell_safe;
 use crate::setup::{ControllerPort, ControllersSection, MigrationFile};
 
 const BROKERS_LOGIN: &str =
@@ -31,6 +34,8 @@ pub(super) struct InstalledServer {
     pub(super) settings: Properties,
     /// A broker's settings on ZooKeeper.
     pub(super) old_settings: Properties,
+    /// Whether a controller's file for Log4j 2 has it record the operations that it allows.
+    pub(super) logs_allowed_operations: bool,
     pub(super) files: Vec<StayingFile>,
 }
 
@@ -40,6 +45,31 @@ fn render_case(server: &InstalledServer, service: &str, paths: &ShellCommand) ->
     let values =
         shell_command!("host={} user={} service={} java={}", server.host, server.user, service, server.java_home);
     format!("    {}) {values}\n        {paths} ;;", server.id)
+}
+
+/// The variables with which the runbook's `ask_broker` reaches a broker, as the other brokers do. They pass through a
+/// second shell, so a value that would need quoting there is left empty.
+fn render_broker_login(broker: &InstalledServer) -> ShellCommand {
+    let settings = BrokerSettings::of(broker.settings.iter());
+    let listener = settings.inter_broker_listener();
+    let entries = [keys::ADVERTISED_LISTENERS, keys::LISTENERS].into_iter().filter_map(|key| settings.get(key));
+    let found = entries
+        .flat_map(|list| list.split(','))
+        .filter_map(|entry| entry.trim().split_once("://"))
+        .find(|(name, _)| name.eq_ignore_ascii_case(&listener));
+    let written = found.map_or(":9092", |(_, address)| address);
+    let address = if written.starts_with(':') { format!("{}{written}", broker.host) } else { written.to_owned() };
+
+    let protocol = settings.protocol_of(&listener).map(|protocol| protocol.to_string()).unwrap_or_default();
+    let mechanism = settings.get(keys::INTER_BROKER_MECHANISM).unwrap_or("GSSAPI");
+    let plain = |text: &str| if is_shell_safe(text, "._-:[]") { text.to_owned() } else { String::new() };
+    shell_command!(
+        "address={} listener={} protocol={} mechanism={}",
+        plain(&address),
+        plain(&listener.to_lowercase()),
+        protocol,
+        plain(mechanism)
+    )
 }
 
 fn render_differences(brokers: &[InstalledServer]) -> String {
@@ -90,7 +120,12 @@ pub(super) fn render_runbook(
     let mut cases = Vec::new();
     for broker in brokers {
         let id = broker.id;
-        let paths = shell_command!("file={} launch={}", file.brokers.kraft_config_of(id), locate_starter(file, id));
+        let paths = shell_command!(
+            "file={} launch={}\n        {}",
+            file.brokers.kraft_config_of(id),
+            locate_starter(file, id),
+            render_broker_login(broker)
+        );
         cases.push(render_case(broker, &file.brokers.service_of(id).unwrap_or_default(), &paths));
     }
     for controller in controllers {
@@ -114,6 +149,8 @@ pub(super) fn render_runbook(
 
     let first_broker = brokers.first().map(|broker| broker.id);
     let next_broker = brokers.last().map(|broker| NodeId(broker.id.0.saturating_add(1)));
+    let logs_allowed_operations = controllers.iter().any(|controller| controller.logs_allowed_operations);
+    let on_kafka_3_9 = ControllerLaunch { has_log4j_2: false, logs_allowed_operations, ..ControllerLaunch::default() };
     let values = vec![
         ("reach", file.reach.replace("{host}", "\"$host\"")),
         ("brokers", join_ids(brokers.iter().map(|broker| broker.id), " ")),
@@ -125,6 +162,8 @@ pub(super) fn render_runbook(
         ("files", rows.join("\n")),
         ("differences", render_differences(brokers)),
         ("monitoring", describe_monitoring(&file.controllers)),
+        ("controller folder", file.controllers.directory.clone()),
+        ("old logging", on_kafka_3_9.render_logging().1),
         ("brokers login", BROKERS_LOGIN.to_owned()),
     ];
     let mechanism =
@@ -145,16 +184,43 @@ mod tests {
             java_home: "/a; touch planted".to_owned(),
             settings: Properties::parse(text).unwrap(),
             old_settings: Properties::parse("ssl.key.password=hush").unwrap(),
+            logs_allowed_operations: false,
             files: Vec::new(),
         };
         let login = "sasl.mechanism.controller.protocol=PLAIN\nlistener.name.controller.plain.sasl.jaas.config=hush";
         let page = render_runbook(&crate::setup::example_file(), &[server(1, login)], &[server(3000, login)]);
-        assert!(!page.contains("hush") && !page.contains('%'), "{page}");
+        let has_open_place = page.lines().any(|line| line.contains('%') && !line.starts_with("log4j."));
+        assert!(!page.contains("hush") && !has_open_place, "{page}");
 
         let functions = page.split("```bash\n").nth(1).unwrap().split("```").next().unwrap();
         let script = format!("{functions}\nchoose 1; echo \"$java\"");
         let output = std::process::Command::new("bash").args(["-ec", &script]).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "/a; touch planted\n");
+    }
+
+    #[test]
+    fn a_broker_is_asked_where_the_other_brokers_reach_it() {
+        let secured = "listeners=OUT://:9092,IN://:9091\nadvertised.listeners=OUT://x:9092,IN://y:9091\ninter.broker.listener.name=IN\n\
+            listener.security.protocol.map=OUT:SSL,IN:SASL_SSL\nsasl.mechanism.inter.broker.protocol=PLAIN";
+        for (text, expected) in [
+            ("listeners=PLAINTEXT://:9095", "b1:9095 plaintext PLAINTEXT GSSAPI\n"),
+            (secured, "y:9091 in SASL_SSL PLAIN\n"),
+            ("listeners=PLAINTEXT://$(echo a):1", " plaintext PLAINTEXT GSSAPI\n"),
+        ] {
+            let broker = InstalledServer {
+                id: NodeId(1),
+                host: "b1".to_owned(),
+                user: String::new(),
+                java_home: String::new(),
+                settings: Properties::parse(text).unwrap(),
+                old_settings: Properties::new(),
+                logs_allowed_operations: false,
+                files: Vec::new(),
+            };
+            let script = format!("{}; echo \"$address $listener $protocol $mechanism\"", render_broker_login(&broker));
+            let output = std::process::Command::new("bash").args(["-ec", &script]).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+        }
     }
 
     #[test]

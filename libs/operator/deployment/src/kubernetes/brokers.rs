@@ -15,8 +15,8 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
-    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder,
-    SwitchOutcome, SwitchTarget, UnusedFile,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, ReturnTrial,
+    SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile,
 };
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -38,6 +38,8 @@ use crate::restart::checks::check_topic_ids;
 use crate::setup::{FILE_NAME, MigrationSetup};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+const OLD_IMAGE_UNTRIED: &str = "the old image was neither pulled nor started";
 
 /// The brokers of `zk2kraft.toml`, each in its pod.
 pub struct BrokerPods<'a> {
@@ -189,6 +191,15 @@ impl<'a> BrokerPods<'a> {
         )))
     }
 
+    fn refuse_strays(&self, broker: &ContainerBroker, strays: &[String]) -> Result<(), Failure> {
+        if self.setup.file.brokers.agent.is_none() || strays.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::failed("the old release does not start beside replicas that were set aside")
+            .whys(strays.iter().cloned())
+            .next(format!("move these out of the log directories of {}", broker.name())))
+    }
+
     pub(super) async fn write_set(
         &self,
         snapshot: &SetSnapshot<'_>,
@@ -200,6 +211,15 @@ impl<'a> BrokerPods<'a> {
         set["spec"]["updateStrategy"] = strategy;
         if set == snapshot.set { Ok(()) } else { self.section.kubectl().write(&set).await }
     }
+}
+
+/// Refuses a pod whose mode is not ours to change.
+fn require_switchable(snapshot: &SetSnapshot<'_>, pod: &str, order: &SwitchOrder) -> Result<(), Failure> {
+    require_migratable(&snapshot.set)?;
+    if snapshot.find_launch(pod) == Some(PodLaunch::Own) && order.expected_file.is_for_kraft_mode() {
+        return Err(Failure::blocked(format!("{pod} runs in KRaft mode by your own manifests")).next("change it there"));
+    }
+    Ok(())
 }
 
 /// The update strategy under which only the pods from the ordinal `partition` on get the template.
@@ -310,14 +330,9 @@ impl BrokerServers for BrokerPods<'_> {
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
         let pod = self.name_pod(id)?;
         let snapshot = self.take_snapshot().await?;
-        require_migratable(&snapshot.set)?;
+        require_switchable(&snapshot, pod, &order)?;
         let launch = snapshot.find_launch(pod);
         let mut switch = PodSwitch { pods: self, id, goal: PodLaunch::Own, owner: [0; 2], order: order.clone() };
-        if launch == Some(PodLaunch::Own) && order.expected_file.is_for_kraft_mode() {
-            return Err(
-                Failure::blocked(format!("{pod} runs in KRaft mode by your own manifests")).next("change it there")
-            );
-        }
 
         match &order.target {
             SwitchTarget::KraftMode { .. } if launch == Some(PodLaunch::Kraft) => switch.goal = PodLaunch::Kraft,
@@ -326,13 +341,36 @@ impl BrokerServers for BrokerPods<'_> {
                 switch.owner = self.save_files(id, &order, *with_agent).await?.owner;
                 self.require_settled().await?;
             }
-            SwitchTarget::ZooKeeperMode => self.require_zookeeper(id, &order.new_file).await?,
+            SwitchTarget::ZooKeeperMode => {
+                // We can't exec into a pod that keeps crashing, but it has nothing to lose either.
+                if let Ok(container) = self.read_broker(id).await
+                    && let Some(refusal) = self.try_own_zookeeper(&container, &order.new_file).await?
+                {
+                    return Err(refusal);
+                }
+            }
             _ => {
                 return Err(Failure::usage("a StatefulSet has no restart before the takeover")
                     .next(format!("remove brokers.migration_mode from {FILE_NAME}")));
             }
         }
         Ok(Box::new(switch))
+    }
+
+    async fn try_return(&self, id: NodeId, order: &SwitchOrder) -> Result<ReturnTrial, Failure> {
+        let snapshot = self.take_snapshot().await?;
+        if let Err(refusal) = require_switchable(&snapshot, self.name_pod(id)?, order) {
+            return Ok(ReturnTrial::Refused(refusal));
+        }
+        let container = self.read_broker(id).await?;
+        let other_strays = container.read_log_files().await?.other_strays;
+        if let Err(refusal) = self.refuse_strays(&container, &other_strays) {
+            return Ok(ReturnTrial::Refused(refusal));
+        }
+        match self.try_own_zookeeper(&container, &order.new_file).await? {
+            Some(refusal) => Ok(ReturnTrial::Refused(refusal)),
+            None => Ok(ReturnTrial::Passed { limit: Some(OLD_IMAGE_UNTRIED) }),
+        }
     }
 
     async fn start_forwarding(&self, id: NodeId, controllers: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {
@@ -424,11 +462,7 @@ impl PodSwitch<'_, '_> {
                 // We can't exec into a pod that keeps crashing, but it must be rolled back all the same.
                 let Ok(broker) = self.pods.read_broker(self.id).await else { return Ok(()) };
                 let files = broker.read_log_files().await?;
-                if self.pods.setup.file.brokers.agent.is_some() && !files.other_strays.is_empty() {
-                    return Err(Failure::failed("the old release does not start beside replicas that were set aside")
-                        .whys(files.other_strays)
-                        .next(format!("move these out of the log directories of {}", broker.name())));
-                }
+                self.pods.refuse_strays(&broker, &files.other_strays)?;
                 let steps = files.remove_proof_strays().chain(files.plan_return(false)).collect();
                 broker.change(&format!("let the old release start on the data of broker {}", self.id), steps).await
             }

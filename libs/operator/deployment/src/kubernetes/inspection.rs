@@ -203,31 +203,30 @@ impl BrokerInspector for PodBroker<'_, '_> {
 }
 
 impl<'a> BrokerPods<'a> {
-    /// Checks from a broker's pod that ZooKeeper would serve it with its `old_file`.
+    /// Returns why ZooKeeper would not serve the broker in this `container` with its `old_file`, or `None` if it would.
     ///
     /// # Errors
-    /// It would not, or that can't be found out.
-    pub async fn require_zookeeper(&self, id: NodeId, old_file: &ConfigFile) -> Result<(), Failure> {
+    /// The container can't be reached.
+    pub(super) async fn try_own_zookeeper(
+        &self,
+        container: &ContainerBroker,
+        old_file: &ConfigFile,
+    ) -> Result<Option<Failure>, Failure> {
         let file = &self.setup.file;
+        let id = container.id;
         if file.accept.covers(Code::OldLaunchFails, id) {
-            return Ok(());
+            return Ok(None);
         }
-        // We can't exec into a pod that keeps crashing, but it has nothing to lose either.
-        let Ok(container) = self.read_broker(id).await else { return Ok(()) };
 
         let process = &container.process;
         let mut broker = ReturningBroker { id, cluster: &file.cluster, settings: old_file.parse()?, process };
         broker.replace_local_address(&file.zookeeper);
         let measuring = shell_command!("has_spare_memory || emit no-memory </dev/null");
         if container.call("see whether a second Java fits into the container", measuring).await?.has("no-memory") {
-            return Err(
-                broker.refuse_untried(container.name(), "its container has less than 200 MiB to spare for the probe")
-            );
+            let why = "its container has less than 200 MiB to spare for the probe";
+            return Ok(Some(broker.refuse_untried(container.name(), why)));
         }
-        match broker.try_zookeeper(&container.found, "").await? {
-            Some(refusal) => Err(refusal),
-            None => Ok(()),
-        }
+        broker.try_zookeeper(&container.found, "").await
     }
 
     async fn find_smoke_test_pod(&self) -> Result<Rc<SmokeTestPod<'a>>, Failure> {

@@ -29,7 +29,7 @@ pub use self::answer::collect_answer;
 use self::answer::collect_answer_from;
 pub(crate) use self::installed::InstalledRelease;
 pub(crate) use self::login::LOGINS;
-pub use self::record::{RecordedCommand, begin_record};
+pub use self::record::{RecordedCommand, begin_record, leave_out_repetitions};
 pub(crate) use self::script::{ScriptOutput, checksum, encode_command};
 pub use self::script::{ShellScript, encode};
 pub use self::tunnel::ContainerTunnel;

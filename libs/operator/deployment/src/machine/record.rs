@@ -1,8 +1,9 @@
 //! The record for an auditor: every command that this process runs on another machine, in Kubernetes or in Docker.
 //! `docs/guides/security.md` describes its format.
 
-use std::fs::{DirBuilder, OpenOptions};
-use std::io::{self, Write as _};
+use std::collections::BTreeSet;
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -13,20 +14,45 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{SecondsFormat, Utc};
 use kafka_config::private_file::write_private;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::script::{HIDDEN_LABEL, SHOWN_LABEL, ShellScript, checksum};
 
 const FOLDER: &str = "scripts";
 const FILE: &str = "record.jsonl";
+/// The field of a command whose repetitions are not recorded.
+const FINGERPRINT: &str = "fingerprint";
 
 /// The folder of the record. It is global, so that no caller can run a command without it being recorded.
 static RECORD_FOLDER: OnceLock<PathBuf> = OnceLock::new();
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
+/// The fingerprints in the record, if this process leaves repetitions out.
+static RECORDED: OnceLock<Mutex<BTreeSet<String>>> = OnceLock::new();
 
 /// From now on records this process's commands in the folder `scripts` below `operators_folder`.
 pub fn begin_record(operators_folder: &Path) {
     RECORD_FOLDER.get_or_init(|| operators_folder.join(FOLDER));
+}
+
+/// From now on a command is not recorded if the record has the very same one from a process that has called this too. So
+/// a timer does not make the record grow, and it still has every script.
+pub fn leave_out_repetitions() {
+    // If the record can't be read, every command is recorded again.
+    let file = RECORD_FOLDER.get().and_then(|folder| File::open(folder.join(FILE)).ok());
+    RECORDED.get_or_init(|| Mutex::new(file.map(|file| list_fingerprints(BufReader::new(file))).unwrap_or_default()));
+}
+
+fn list_fingerprints(record: impl BufRead) -> BTreeSet<String> {
+    let read = |line: String| Some(serde_json::from_str::<Value>(&line).ok()?[FINGERPRINT].as_str()?.to_owned());
+    record.lines().map_while(Result::ok).filter(|line| line.contains(FINGERPRINT)).filter_map(read).collect()
+}
+
+/// Adds the command's fingerprint to its `fields` and to `recorded`, and returns whether it was there already.
+fn note_repetition(recorded: &mut BTreeSet<String>, machine: &str, fields: &mut Value) -> bool {
+    let fingerprint = checksum(format!("{machine}\n{fields}").as_bytes());
+    fields[FINGERPRINT] = json!(fingerprint);
+    !recorded.insert(fingerprint)
 }
 
 /// A command that has begun. Its end is recorded when this is dropped.
@@ -34,6 +60,7 @@ pub struct RecordedCommand {
     id: String,
     machine: String,
     result: String,
+    is_repetition: bool,
 }
 
 impl RecordedCommand {
@@ -55,9 +82,11 @@ impl RecordedCommand {
         Self::begin_with(machine, json!({"purpose": purpose, "command": command, "functions": name, "script": calls}))
     }
 
-    fn begin_with(machine: &str, fields: Value) -> Self {
+    fn begin_with(machine: &str, mut fields: Value) -> Self {
         let id = format!("{}-{}", std::process::id(), NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
-        let command = Self { id, machine: machine.to_owned(), result: "not awaited".to_owned() };
+        let is_repetition =
+            RECORDED.get().is_some_and(|recorded| note_repetition(&mut recorded.lock(), machine, &mut fields));
+        let command = Self { id, machine: machine.to_owned(), result: "not awaited".to_owned(), is_repetition };
         command.append(fields);
         command
     }
@@ -76,6 +105,9 @@ impl RecordedCommand {
     }
 
     fn append(&self, mut fields: Value) {
+        if self.is_repetition {
+            return;
+        }
         fields["id"] = json!(self.id);
         fields["machine"] = json!(self.machine);
         fields["time"] = json!(Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true));
@@ -129,6 +161,20 @@ mod tests {
 
     use super::*;
     use crate::machine::encode;
+
+    #[test]
+    fn only_the_same_script_on_the_same_machine_is_a_repetition() {
+        let mut first = json!({"script": "a"});
+        assert!(!note_repetition(&mut BTreeSet::new(), "b1", &mut first));
+        let record = format!("{}\n{first}\n{{\"fingerprint\":\"cut off", json!({"script": "fingerprint"}));
+        let mut recorded = list_fingerprints(record.as_bytes());
+        for (machine, script, expected) in
+            [("b1", "a", true), ("b2", "a", false), ("b1", "b", false), ("b1", "b", true)]
+        {
+            let mut fields = json!({"script": script});
+            assert_eq!(note_repetition(&mut recorded, machine, &mut fields), expected, "{machine} {script}");
+        }
+    }
 
     #[test]
     fn a_recorded_script_shows_its_commands_and_only_the_size_of_its_files() {

@@ -11,8 +11,8 @@ use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
 use rollout::broker_file::select_migration_settings;
 use rollout::port::{
-    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder,
-    SwitchOutcome, SwitchTarget,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, ReturnTrial,
+    SwitchOrder, SwitchOutcome, SwitchTarget,
 };
 use tokio::time::Instant;
 
@@ -20,6 +20,8 @@ use crate::change::{BrokerRestart, MachineChanger};
 use crate::hosts::{BrokerHost, BrokerPlace, TriedBrokers};
 use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 use crate::setup::MigrationSetup;
+
+const OWN_LAUNCH_UNTRIED: &str = "the old launch was not tried, because your own command starts the brokers";
 
 /// The machines under `[brokers.hosts]`.
 pub(super) struct BrokerMachines<'a> {
@@ -32,6 +34,18 @@ impl<'a> BrokerMachines<'a> {
     pub(super) fn new(setup: &'a MigrationSetup, changer: Rc<dyn MachineChanger>) -> Self {
         Self { setup, changer, tried_brokers: TriedBrokers::default() }
     }
+}
+
+/// Plans a switch, and tries what the broker will need afterwards. The inner failure says why it would not start.
+async fn plan_restart(host: &BrokerHost<'_>, order: &SwitchOrder) -> Result<Result<BrokerRestart, Failure>, Failure> {
+    let restart = host.plan_switch(order).await?;
+    if restart.is_ok()
+        && order.target == SwitchTarget::ZooKeeperMode
+        && let Some(refusal) = host.try_own_zookeeper(&order.new_file).await?
+    {
+        return Ok(Err(refusal));
+    }
+    Ok(restart)
 }
 
 struct BrokerSwitch<'a> {
@@ -98,14 +112,23 @@ impl BrokerServers for BrokerMachines<'_> {
             Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
             _ => BrokerHost::read(&self.setup.file, id).await?,
         };
-        let mut restart = host.plan_switch(&order).await?;
-        if restart.is_ok()
-            && order.target == SwitchTarget::ZooKeeperMode
-            && let Some(refusal) = host.try_own_zookeeper(&order.new_file).await?
-        {
-            restart = Err(refusal);
+        Ok(Box::new(BrokerSwitch { changer: &*self.changer, restart: plan_restart(&host, &order).await? }))
+    }
+
+    async fn try_return(&self, id: NodeId, order: &SwitchOrder) -> Result<ReturnTrial, Failure> {
+        let host = BrokerHost::read(&self.setup.file, id).await?;
+        if !host.is_running() {
+            return Err(Failure::failed("it does not run"));
         }
-        Ok(Box::new(BrokerSwitch { changer: &*self.changer, restart }))
+        let checked = match plan_restart(&host, order).await? {
+            Ok(restart) => restart.preparation.run_checks().await?,
+            Err(refusal) => Err(refusal),
+        };
+        let limit = if host.has_known_launch() { None } else { Some(OWN_LAUNCH_UNTRIED) };
+        match checked {
+            Ok(()) => Ok(ReturnTrial::Passed { limit }),
+            Err(refusal) => Ok(ReturnTrial::Refused(refusal)),
+        }
     }
 
     async fn start_forwarding(&self, id: NodeId, controllers: &BTreeSet<NodeId>) -> Result<AgentOutcome, Failure> {

@@ -13,7 +13,7 @@ use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, FeatureState, OutdatedFiles, RecordCopy};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
@@ -131,6 +131,27 @@ impl ControllerServers for ControllerMachines<'_> {
         self.apply(self.find_host(id)?.plan_setup_copy(self.setup.collect_copies_for(id)?)).await
     }
 
+    fn keeps_record_copies(&self) -> bool {
+        !self.setup.file.restarts_by_operator
+    }
+
+    async fn read_record_copy(&self, id: NodeId) -> Result<Option<RecordCopy>, Failure> {
+        self.find_host(id)?.read_record_copy().await
+    }
+
+    async fn save_record_copy(
+        &self,
+        id: NodeId,
+        json: &[u8],
+        replaces: Option<&RecordCopy>,
+    ) -> Result<Option<RecordCopy>, Failure> {
+        self.find_host(id)?.save_record_copy(json, replaces).await
+    }
+
+    async fn remove_record_copy(&self, id: NodeId) -> Result<(), Failure> {
+        self.find_host(id)?.remove_record_copy().await
+    }
+
     async fn start(&self, id: NodeId) -> Result<(), Failure> {
         self.apply(self.find_host(id)?.plan_start()).await
     }
@@ -190,6 +211,10 @@ impl ControllerServers for ControllerMachines<'_> {
         Ok(self.run_verb::<StatusReport>(id, shell_command!("status")).await?.modes)
     }
 
+    async fn read_features(&self, id: NodeId) -> Result<FeatureState, Failure> {
+        self.find_host(id)?.read_features().await
+    }
+
     async fn raise_features(&self, id: NodeId, release: KafkaRelease) -> Result<(), Failure> {
         self.find_host(id)?.raise_metadata_version(release).await
     }
@@ -204,8 +229,8 @@ impl ControllerServers for ControllerMachines<'_> {
         self.find_host(id)?.read_audit_log().await
     }
 
-    async fn make_report(&self, id: NodeId, audit_log: &[u8], name: &str) -> Result<String, Failure> {
-        self.find_host(id)?.make_report(audit_log, name).await
+    async fn make_report(&self, id: NodeId, audit_log: &[u8], record: &[u8]) -> Result<String, Failure> {
+        self.find_host(id)?.make_report(audit_log, record).await
     }
 
     async fn remove_beside_kafka(&self, id: NodeId) -> Result<(), Failure> {

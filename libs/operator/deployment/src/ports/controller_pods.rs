@@ -9,7 +9,7 @@ use control_protocol::{BrokerModes, HandOverOutcome};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, FeatureState, OutdatedFiles};
 use tokio::sync::Mutex;
 
 use super::controller_machines::ControllerMachines;
@@ -145,6 +145,10 @@ impl ControllerServers for ControllerPods<'_> {
         self.machines.read_brokers(id).await
     }
 
+    async fn read_features(&self, id: NodeId) -> Result<FeatureState, Failure> {
+        self.machines.read_features(id).await
+    }
+
     async fn raise_features(&self, id: NodeId, release: KafkaRelease) -> Result<(), Failure> {
         self.machines.raise_features(id, release).await
     }
@@ -157,8 +161,8 @@ impl ControllerServers for ControllerPods<'_> {
         if self.pods.exists().await? { self.machines.read_audit_log(id).await } else { Ok(Vec::new()) }
     }
 
-    async fn make_report(&self, id: NodeId, audit_log: &[u8], name: &str) -> Result<String, Failure> {
-        self.machines.make_report(id, audit_log, name).await
+    async fn make_report(&self, id: NodeId, audit_log: &[u8], record: &[u8]) -> Result<String, Failure> {
+        self.machines.make_report(id, audit_log, record).await
     }
 
     async fn remove_beside_kafka(&self, id: NodeId) -> Result<(), Failure> {

@@ -300,8 +300,8 @@ impl MigrationFolder {
             .properties)
     }
 
-    /// Writes or replaces a page beside `zk2kraft.toml`.
-    pub fn write_page(&self, name: &str, text: &str) -> Result<(), Failure> {
+    /// Writes or replaces a file beside `zk2kraft.toml`.
+    pub fn write_page(&self, name: &str, text: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), Failure> {
         write_private(&self.path.join(name), text).map_err(Failure::unwritten(&self.path.join(name)))
     }
 

@@ -10,6 +10,7 @@ use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{ConfigError, Properties, SecurityProtocol};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
+use rollout::record::GivenAcceptance;
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
@@ -35,6 +36,8 @@ pub const BROKER_DIRECTORY: &str = "/etc/kafka-broker-{id}";
 pub struct MigrationFile {
     /// The cluster's id.
     pub cluster: String,
+    /// What people call the cluster.
+    pub name: Option<String>,
     /// The oldest build that may use this folder. Release 0.1.0 has not written it.
     pub build: Option<ProgramBuild>,
     /// The controllers' `zookeeper.connect`.
@@ -47,6 +50,9 @@ pub struct MigrationFile {
     /// The findings that the operator accepts: those in the file, and those of `--accept`.
     #[serde(default)]
     pub accept: AcceptedFindings,
+    /// Where each of those comes from, and its reason.
+    #[serde(skip)]
+    pub acceptances: Vec<GivenAcceptance>,
     /// The table `[controllers]`.
     pub controllers: ControllersSection,
     /// The table `[brokers]`.
@@ -375,12 +381,19 @@ impl CommandPlaceholders<'_> {
 }
 
 impl MigrationFile {
+    /// What the plan and the report call the cluster; `None` if only its id is known.
+    pub fn name_cluster(&self) -> Option<String> {
+        let of_pods = self.statefulset.as_ref().map(|section| format!("{}/{}", section.namespace, section.name));
+        self.name.clone().or(of_pods)
+    }
+
     /// Reads the text of a file.
     ///
     /// # Errors
     /// The line or the key, and what is wrong there.
     pub(crate) fn parse(text: &str) -> Result<Self, ConfigError> {
-        let file: Self = toml::from_str(text)
+        let file = toml::from_str(text)
+            .and_then(|file| Ok(Self { acceptances: super::reasons::list_given_acceptances(text)?, ..file }))
             .map_err(|error| {
                 let line = match error.span() {
                     Some(span) => text[..span.start].matches('\n').count() + 1,
@@ -637,6 +650,7 @@ impl MigrationFile {
         };
         let statefulset = self.statefulset.as_ref().map(render_statefulset).unwrap_or_default();
 
+        let name = line("", "name", &self.name);
         let build = self.build.as_ref().map(render_build_line).unwrap_or_default();
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
@@ -646,7 +660,7 @@ impl MigrationFile {
 
 # Any other cluster is refused.
 cluster = {}
-{build}zookeeper = {}
+{name}{build}zookeeper = {}
 # Runs a command as root on the machine {{host}}.
 reach = {}
 {by_operator}
@@ -711,12 +725,14 @@ pub fn example_file() -> MigrationFile {
     let listeners = [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")]
         .map(|(name, protocol)| (name.to_owned(), protocol.to_owned()));
     MigrationFile {
+        name: None,
         build: None,
         cluster: "id".into(),
         zookeeper: "zk:2181/kafka".into(),
         reach: "ssh {host} sudo".into(),
         restarts_by_operator: false,
         accept: AcceptedFindings::default(),
+        acceptances: Vec::new(),
         controllers: ControllersSection::with_defaults(
             ["a", "b", "c"].map(str::to_owned).into(),
             3000,

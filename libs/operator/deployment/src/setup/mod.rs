@@ -16,6 +16,7 @@ mod folder;
 mod listening;
 mod migration_file;
 mod migration_setup;
+mod reasons;
 mod recovery;
 mod required_build;
 

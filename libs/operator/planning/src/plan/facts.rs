@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{AcceptedRisk, ClusterFacts};
+use checks::{AcceptedRisk, ClusterFacts, Finding};
 use control_protocol::roll::RollQuestion;
 use deployment::setup::MigrationFile;
 use diagnostics::Code;
+use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 use restart_control::roll::{RestartSchedule, schedule};
+
+use super::summary::CODES_ABOUT_CLIENTS;
 
 /// What the operator has chosen.
 #[derive(Debug, Clone, Default)]
@@ -45,6 +48,12 @@ pub struct RunbookFacts {
     pub racks: BTreeMap<i32, Option<String>>,
     /// The order of the brokers' restarts.
     pub schedule: RestartSchedule,
+    /// The releases of the brokers that have answered.
+    pub releases: BTreeSet<BrokerRelease>,
+    /// The version of the new release, such as `4.4.0`; `None` until a machine has shown it.
+    pub new_release: Option<String>,
+    /// Whether the new release is Kafka 3.9, which serves all clients.
+    pub goes_to_3_9: bool,
     /// The oldest release that a broker runs, if it is before 3.5.
     pub old_release: Option<BrokerRelease>,
     /// The oldest `inter.broker.protocol.version`.
@@ -53,13 +62,22 @@ pub struct RunbookFacts {
     pub down_brokers: Vec<i32>,
     /// The kinds of blockers that the cluster has, and that the operator has accepted.
     pub accepted_blockers: BTreeSet<Code>,
+    /// The findings about what clients will notice, whether they are accepted or not.
+    pub client_findings: Vec<Finding>,
 }
 
 impl RunbookFacts {
     /// Selects what a runbook needs from the facts that a check has gathered.
-    pub fn of(facts: &ClusterFacts, choices: OperatorChoices, accepted: &[AcceptedRisk]) -> Self {
+    pub fn of(facts: &ClusterFacts, choices: OperatorChoices, findings: &[Finding], accepted: &[AcceptedRisk]) -> Self {
         let accepted_blockers = accepted.iter().flat_map(|risk| &risk.findings).map(|finding| finding.code).collect();
         let mut result = Self { choices, accepted_blockers, ..Self::default() };
+        let all_findings = findings.iter().chain(accepted.iter().flat_map(|risk| &risk.findings));
+        result.client_findings =
+            all_findings.filter(|finding| CODES_ABOUT_CLIENTS.contains(&finding.code)).cloned().collect();
+        result.releases = facts.brokers.releases.values().copied().collect();
+        result.new_release = facts.machines.iter().find_map(|machine| machine.release.clone());
+        result.goes_to_3_9 = facts.controllers.target == TargetRelease::Kafka3_9;
+
         let settings = || facts.brokers.settings.values();
         result.listeners =
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();

@@ -3,11 +3,13 @@
 //!
 //! - `facts`: what is known of the cluster;
 //! - `steps`: the steps that follow from those facts;
+//! - `summary`: what a change board reads first;
 //! - `ports`: what firewalls must allow.
 
 mod facts;
 mod ports;
 mod steps;
+mod summary;
 
 use metadata_core::foreign_text::ShellCommand;
 use serde::{Serialize, Serializer};
@@ -19,12 +21,27 @@ pub(crate) use self::steps::{PAUSE_NOTE, RETURN_BROKERS, ROLLBACK, WORST_CASE};
 /// Everything that is done in a migration. Its texts have code between backticks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Runbook {
+    /// The whole in a few sentences.
+    pub summary: RunbookSummary,
     /// Machines, ports and accounts.
     pub needs: Vec<RunbookPrerequisite>,
     /// The steps, in order.
     pub steps: Vec<RunbookStep>,
     /// The restarts into KRaft mode, in order.
     pub restarts: Vec<RestartGroup>,
+}
+
+/// What those who approve a migration must know of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct RunbookSummary {
+    /// The cluster as it is.
+    pub from: String,
+    /// The cluster as it will be, and what that takes.
+    pub to: String,
+    /// What the clients of this cluster will notice.
+    pub clients: Vec<String>,
+    /// When to go back, and how.
+    pub abort: String,
 }
 
 /// Something that must be there before the controllers start.

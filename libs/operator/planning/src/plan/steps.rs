@@ -15,6 +15,7 @@ pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers ke
                                      gets a new leader and topics can't be changed until the controllers are back.";
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";
 pub(crate) const RETURN_BROKERS: &str = "`zk2kraft rollback` restarts each broker as it was before";
+pub(super) const PAUSE_IN_TESTS: &str = "in our tests no partition paused for more than 5 s";
 
 const TAKEOVER_CLIENT_IMPACT: &str =
     "messages keep flowing; new topics and leader elections wait while the metadata is copied";
@@ -36,17 +37,24 @@ impl Runbook {
         let stage_steps = StageName::list_on(&route).flat_map(|stage| match stage {
             StageName::Controllers => facts.plan_preparation(),
             StageName::MigrationMode => vec![facts.plan_migration_mode()],
-            StageName::Takeover => vec![facts.plan_takeover()],
-            StageName::Brokers => vec![facts.plan_rolling_restart(&restarts)],
-            // The last three stages take one command, and no maintenance window.
+            StageName::Takeover => facts.plan_takeover_and_first_restart(),
+            StageName::Brokers => vec![facts.plan_rolling_restart(&restarts), plan_dry_run()],
+            // This stage and the next two take one command, and no maintenance window.
             StageName::Finalize => vec![facts.plan_last_stages()],
-            StageName::HandOver | StageName::Finish => Vec::new(),
+            StageName::HandOver | StageName::CleanUp => Vec::new(),
+            StageName::Finish => vec![plan_raising()],
         });
 
         let mut steps = facts.plan_upgrades();
         steps.extend(stage_steps);
-        Self { needs: facts.list_prerequisites(), steps, restarts }
+        Self { summary: facts.summarize(&steps), needs: facts.list_prerequisites(), steps, restarts }
     }
+}
+
+fn plan_dry_run() -> RunbookStep {
+    let what =
+        "Once your least frequent jobs have run: compare ZooKeeper with the log, and read the roll call of the clients";
+    RunbookStep::new(what, shell_command!("zk2kraft migrate --dry-run"))
 }
 
 impl RunbookStep {
@@ -88,7 +96,7 @@ impl RunbookFacts {
         let pause = if self.accepted_blockers.contains(&Code::TooFewReplicas) {
             "as accepted, topics with too few replicas stop for as long as one of their brokers is down"
         } else {
-            "in our tests no partition paused for more than 5 s"
+            PAUSE_IN_TESTS
         };
         format!("the same as in any restart of a broker; {pause}")
     }
@@ -130,12 +138,12 @@ impl RunbookFacts {
     }
 
     /// How long it takes to restart all brokers, one after the other.
-    fn estimate_roll_minutes(&self) -> u64 {
+    pub(super) fn estimate_roll_minutes(&self) -> u64 {
         self.choices.restart_minutes * self.racks.len() as u64
     }
 
     /// The rolling restarts on ZooKeeper that the operator does first, because the cluster can't be taken over as it is.
-    fn plan_upgrades(&self) -> Vec<RunbookStep> {
+    pub(super) fn plan_upgrades(&self) -> Vec<RunbookStep> {
         let plan_roll = |what: &str, back: &str| RunbookStep {
             clients: self.describe_restart_impact(),
             back: back.to_owned(),
@@ -222,6 +230,22 @@ impl RunbookFacts {
         }
     }
 
+    /// One command does both, unless the controllers take over by themselves.
+    fn plan_takeover_and_first_restart(&self) -> Vec<RunbookStep> {
+        let takeover = self.plan_takeover();
+        let Some(first) = self.schedule.groups.iter().flatten().next() else { return vec![takeover] };
+        let restart = self.plan_first_restart(*first);
+        if self.choices.migration_mode {
+            return vec![takeover, restart];
+        }
+        vec![RunbookStep {
+            what: format!("{}. {}", takeover.what, restart.what),
+            clients: format!("{}. Then {}", takeover.clients, restart.clients),
+            minutes: takeover.minutes + restart.minutes,
+            ..restart
+        }]
+    }
+
     fn plan_takeover(&self) -> RunbookStep {
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         let agent =
@@ -257,10 +281,22 @@ impl RunbookFacts {
         restarts
     }
 
+    fn plan_first_restart(&self, id: i32) -> RunbookStep {
+        let what = format!("Restart only broker {id} in KRaft mode. Then watch your clients with `zk2kraft status`");
+        RunbookStep {
+            clients: self.describe_new_release_impact(),
+            back: format!("{RETURN_BROKERS}: {}", format_minutes(self.choices.restart_minutes)),
+            minutes: self.choices.restart_minutes,
+            ..RunbookStep::new(&what, shell_command!("zk2kraft migrate --brokers {}", id.to_string()))
+        }
+    }
+
     fn plan_rolling_restart(&self, restarts: &[RestartGroup]) -> RunbookStep {
         let all: usize = restarts.iter().map(|restart| restart.brokers.len()).sum();
         let rounds =
             usize::from(!self.down_brokers.is_empty()) + self.schedule.groups.len() + self.schedule.held_back.len();
+        // If the first broker has a round to itself, the step before has counted that.
+        let rounds_done = usize::from(self.schedule.groups.first().is_some_and(|group| group.len() == 1));
         let minutes = |restarts: usize| self.choices.restart_minutes * restarts as u64;
         let mut command = shell_command!("zk2kraft migrate --until brokers");
         if self.choices.at_once > 1 {
@@ -271,20 +307,20 @@ impl RunbookFacts {
         RunbookStep {
             clients: self.describe_new_release_impact(),
             back: format!("{RETURN_BROKERS}: {} after the last broker", format_minutes(minutes(all))),
-            minutes: minutes(rounds),
+            minutes: minutes(rounds - rounds_done),
             ..RunbookStep::new(
                 &format!(
-                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits for the verdict on the clients. It stops after the first: check your clients, then run the command again"
+                    "Restart each remaining broker in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits for the verdict on the clients"
                 ),
                 command,
             )
         }
     }
 
-    /// The step that runs the stages `finalize`, `hand-over` and `finish`.
+    /// The step that runs the stages `finalize`, `hand-over` and `clean-up`.
     fn plan_last_stages(&self) -> RunbookStep {
-        let mut what = "When you are sure: compare every znode with the log, leave ZooKeeper, start Kafka's own controllers, raise \
-                        `metadata.version`, and remove zk2kraft"
+        let mut what = "When you are sure: compare every znode with the log, leave ZooKeeper, start Kafka's own controllers, write \
+                        the runbook, and remove zk2kraft"
             .to_owned();
         let mut clients = "new topics and leader elections wait until Kafka's controllers run".to_owned();
         if self.has_authorizer && self.forbids_agent() {
@@ -293,7 +329,17 @@ impl RunbookFacts {
         } else if self.has_authorizer {
             what += ". Kafka's controllers start with the retry jar of docs/guides/security.md";
         }
-        let back = "there is none".to_owned();
-        RunbookStep { clients, back, ..RunbookStep::new(&what, shell_command!("zk2kraft migrate")) }
+        let back = "none to ZooKeeper. From Kafka 4, the runbook leads back to Kafka 3.9 in KRaft mode".to_owned();
+        RunbookStep { clients, back, ..RunbookStep::new(&what, shell_command!("zk2kraft migrate --until clean-up")) }
+    }
+}
+
+/// The step that runs the stage `finish`.
+fn plan_raising() -> RunbookStep {
+    let what = "Once your rarest job has run: take the roll call again, and raise `metadata.version` and Kafka's other features";
+    RunbookStep {
+        clients: "they meet the new features when they reconnect".to_owned(),
+        back: "there is none".to_owned(),
+        ..RunbookStep::new(what, shell_command!("zk2kraft migrate"))
     }
 }

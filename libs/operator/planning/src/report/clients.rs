@@ -1,11 +1,14 @@
-//! The clients: their inventory before a migration, and the roll calls at its end.
+//! The clients: their inventory before a migration, those in its record, and the roll calls at its end.
 
 use checks::ClientInventory;
 use control_protocol::AuditEntry;
 use control_protocol::verdict::{RollCall, RollCallRow};
+use diagnostics::counted;
 use maud::{Html, html};
+use metadata_core::foreign_text::abbreviate_list;
 
-use super::page::{TIME_WITH_SECONDS, format_utc, render_inline_code, table};
+use super::RecordSummary;
+use super::page::{TIME_WITH_MINUTES, TIME_WITH_SECONDS, format_utc, render_inline_code, table};
 
 pub(super) fn render_inventory(inventory: &ClientInventory) -> Html {
     let mut software = Vec::new();
@@ -31,6 +34,51 @@ pub(super) fn render_inventory(inventory: &ClientInventory) -> Html {
         @if inventory.empty_groups > 0 { p { "Groups without members: " (inventory.empty_groups) "." } }
         @for gap in &inventory.unseen { p { "Not seen: " (render_inline_code(gap)) "." } }
     }
+}
+
+/// The clients that any attempt has refused. Renders nothing if there are none.
+pub(super) fn render_refused_clients(record: &RecordSummary) -> Html {
+    let mut rows = Vec::new();
+    for refused in &record.refused {
+        let client = refused.client.clone().unwrap_or_else(|| "not known".to_owned());
+        rows.push([client, refused.refusal.clone(), format_utc(refused.first_read_ms, TIME_WITH_MINUTES)]);
+    }
+    html! {
+        @if !rows.is_empty() {
+            h2 { "Clients that were refused in any attempt" }
+            (table(&["Client", "What was refused", "First noticed"], &rows))
+            (render_omitted(record.refused_count, rows.len()))
+        }
+    }
+}
+
+/// The software that the new release was not seen to serve, and how many other clients the record has.
+pub(super) fn render_recorded_clients(record: &RecordSummary) -> Html {
+    let mut rows = Vec::new();
+    for entry in &record.never_served {
+        let owners = match entry.owner_count {
+            0 => "not known".to_owned(),
+            count => abbreviate_list(&entry.owners, entry.owners.len(), count),
+        };
+        rows.push([entry.software.clone(), owners]);
+    }
+    html! {
+        h2 { "The clients in the record" }
+        p {
+            "The new release has served " (counted(record.served_count, "kind")) " of software. The record has "
+            (counted(record.refused_count, "refusal")) ", and "
+            (counted(record.listed_count, "client")) " with a known user and address."
+        }
+        @if !rows.is_empty() {
+            p { "It was not seen to serve this software." }
+            (table(&["Software", "Run by"], &rows))
+            (render_omitted(record.never_served_count, rows.len()))
+        }
+    }
+}
+
+fn render_omitted(count: usize, shown: usize) -> Html {
+    html! { @if count > shown { p { "And " (count - shown) " more, which " code { "record.json" } " has." } } }
 }
 
 /// Renders the roll calls among the entries of an audit log. If a finalized migration has none, it explains why they

@@ -30,7 +30,7 @@ impl MigrationReport {
         Self { made, version: env!("CARGO_PKG_VERSION"), cluster_id, ..Self::default() }
     }
 
-    /// The plan for a migration that has not begun, without a rehearsal.
+    /// The plan for a migration, without a rehearsal. Once the migration has begun, it has no steps.
     pub fn of_check(request: &CheckRequest, results: &CheckResults, options: &PlanOptions) -> Self {
         let facts = &results.cluster.facts;
         let choices = OperatorChoices {
@@ -40,11 +40,12 @@ impl MigrationReport {
             restart_minutes: options.restart_minutes.into(),
         };
         let accepted = list_accepted_risks(facts);
+        let runbook = Runbook::of(&RunbookFacts::of(facts, choices, &results.findings, &accepted));
         Self {
-            name: options.name.clone(),
+            name: options.name.clone().or_else(|| request.setup.as_ref()?.file.name_cluster()),
             zookeeper: Some(results.zookeeper.connector.describe()),
             migration_mode: request.uses_migration_mode(),
-            plan: Some(Runbook::of(&RunbookFacts::of(facts, choices, &accepted))),
+            plan: if request.is_half_way(facts) { None } else { Some(runbook) },
             accepted,
             findings: results.findings.clone(),
             clients: Some(ClientInventory::of(facts)),

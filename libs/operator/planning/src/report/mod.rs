@@ -5,10 +5,13 @@
 
 mod accepted;
 mod account;
+mod approval;
+mod attempts;
 mod clients;
 mod contents;
 mod operators;
 mod page;
+mod record;
 mod runbook;
 mod timeline;
 
@@ -23,6 +26,7 @@ use crate::rehearse::RehearsalReport;
 pub use self::account::{MigrationAccount, MigrationProgress};
 pub use self::contents::PlanOptions;
 pub use self::page::page;
+pub use self::record::{NeverServedSoftware, RecordSummary, RecordedRefusal};
 pub use self::timeline::{TimelineEvent, TimelineEventKind};
 
 /// The content of the report.
@@ -53,6 +57,8 @@ pub struct MigrationReport {
     pub migration_mode: bool,
     /// What will be done; `None` once the migration has begun.
     pub plan: Option<Runbook>,
+    /// What the record of the migration says; `None` if it was not read.
+    pub record: Option<RecordSummary>,
     /// What operators have asked for, in order.
     pub audit: Vec<AuditEntry>,
     /// The files from which `audit` was read.

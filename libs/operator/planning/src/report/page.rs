@@ -8,7 +8,9 @@ use maud::{DOCTYPE, Html, html};
 use metadata_core::id::NodeId;
 
 use super::accepted::render_accepted_risks;
-use super::clients::{render_inventory, render_roll_calls};
+use super::approval::render_approval;
+use super::attempts::render_events;
+use super::clients::{render_inventory, render_recorded_clients, render_refused_clients, render_roll_calls};
 use super::operators::render_audit_log;
 use super::runbook::render_runbook;
 use super::timeline::{TimelineEventKind, merge_into_spans};
@@ -27,7 +29,10 @@ pub fn page(report: &MigrationReport) -> String {
     let MigrationReport { made, version, name, cluster_id, zookeeper, findings, rehearsal, migration, .. } = report;
     // A `</script>` in the JSON would end its element.
     let json = serde_json::to_string(report).unwrap_or_default().replace('<', "\\u003c");
-    let title = format!("From ZooKeeper to KRaft: {}", name.as_ref().unwrap_or(cluster_id));
+    let title = match name {
+        Some(name) => format!("From ZooKeeper to KRaft: {name}"),
+        None => format!("From ZooKeeper to KRaft: cluster {cluster_id}"),
+    };
     // Until the metadata is copied the page shows the plan, even if the controllers are already running.
     let begun = migration.as_ref().filter(|migration| migration.progress != MigrationProgress::Prepared);
     let body = html! {
@@ -37,10 +42,19 @@ pub fn page(report: &MigrationReport) -> String {
             ", " (made)
         }
         (render_headline(report, begun))
-        (render_accepted_risks(&report.accepted))
+        @if let Some(runbook) = &report.plan {
+            (render_approval(report, &runbook.summary))
+        } @else { (render_accepted_risks(report)) }
         @if let Some(migration) = begun {
+            @if let Some(record) = &report.record { (render_events(&record.events)) } @else {
+                p { "This report lacks the trials, the earlier attempts and their clients, because " code { "--record" } " was not given." }
+            }
             (render_history(migration))
             (render_audit_log(report))
+            @if let Some(record) = &report.record {
+                (render_recorded_clients(record))
+                (render_refused_clients(record))
+            }
             (render_roll_calls(&report.audit, migration.progress == MigrationProgress::Finished))
             (render_new_state(migration))
             (render_remaining_work(migration, findings))
@@ -51,6 +65,10 @@ pub fn page(report: &MigrationReport) -> String {
             (render_findings(findings))
             @if !report.deferred.is_empty() {
                 p { "Not judged yet, because there is no controllers' file: " (report.deferred.join(", ")) "." }
+            }
+            @if let Some(record) = &report.record {
+                @if !record.events.is_empty() { (render_events(&record.events)) }
+                (render_refused_clients(record))
             }
             @if let Some(inventory) = &report.clients { (render_inventory(inventory)) }
             @if let Some(runbook) = &report.plan { (render_runbook(runbook)) }
@@ -181,7 +199,7 @@ fn describe_way_back(migration: &MigrationAccount) -> String {
     }
 }
 
-const TIME_WITH_MINUTES: &str = "%Y-%m-%d %H:%M UTC";
+pub(super) const TIME_WITH_MINUTES: &str = "%Y-%m-%d %H:%M UTC";
 pub(super) const TIME_WITH_SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
 
 pub(super) fn format_utc(ms: i64, format: &str) -> String {
@@ -369,7 +387,7 @@ mod tests {
         assert_eq!(page.matches("</script>").count(), 1);
         let json = page.split("id=\"report\">").nth(1).unwrap().split("</script>").next().unwrap();
         assert_eq!(serde_json::from_str::<serde_json::Value>(json).unwrap()["cluster_id"], hostile);
-        assert!(page.contains("✔ This cluster can be migrated.") && !page.contains("Accepted risks"));
+        assert!(page.contains("✔ This cluster can be migrated.") && !page.contains("Accepted risk"));
     }
 
     #[test]

@@ -186,6 +186,18 @@ pub trait PreparedSwitch {
     async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure>;
 }
 
+/// The result of trying a switch to ZooKeeper mode without making it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReturnTrial {
+    /// Nothing was found that would refuse the switch.
+    Passed {
+        /// What can't be tried on this kind of server, as a sentence.
+        limit: Option<&'static str>,
+    },
+    /// The switch would be refused before the broker is stopped.
+    Refused(Failure),
+}
+
 /// What a running broker has made of the order to forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AgentOutcome {
@@ -242,6 +254,10 @@ pub trait BrokerServers {
         id: NodeId,
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure>;
+
+    /// Runs the checks that come before the stop in this switch to ZooKeeper mode. It changes nothing and takes no lock,
+    /// so it can't disturb a switch. Fails if a check has no result, as for a broker that is down.
+    async fn try_return(&self, id: NodeId, order: &SwitchOrder) -> Result<ReturnTrial, Failure>;
 
     /// Attaches the forwarding agent to a broker that runs in ZooKeeper mode, and names our `controllers` to it. If it
     /// obeys, it also gets the watcher where that is possible. This is never left to the operator. This method and the

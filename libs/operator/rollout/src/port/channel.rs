@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::record::{RecordChange, RecordCursor, RecordPage, RecordWriteOutcome};
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use control_protocol::{
-    ControlRequest, FinalizeReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder, RollbackReport,
-    TakeoverReport, TakeoverRequest, describe_rollback,
+    ControlRequest, FinalizeReport, HandOverOptions, HandOverReport, QuorumReport, RollbackCheck, RollbackOrder,
+    RollbackReport, TakeoverReport, TakeoverRequest, describe_rollback,
 };
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
@@ -70,6 +71,14 @@ impl<C: ControlChannel> ActiveController for C {
         self.send(&ControlRequest::SetDirection { direction }).await
     }
 
+    async fn read_record(&self, after: &RecordCursor) -> Result<RecordPage, Failure> {
+        self.send(&ControlRequest::ReadRecord { after: after.clone() }).await
+    }
+
+    async fn write_record(&self, log: &str, changes: &[RecordChange]) -> Result<RecordWriteOutcome, Failure> {
+        self.send(&ControlRequest::WriteRecord { log: log.to_owned(), changes: changes.to_vec() }).await
+    }
+
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
         self.send(&ControlRequest::RetireBroker { broker: id }).await
     }
@@ -95,6 +104,10 @@ impl<C: ControlChannel> ActiveController for C {
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
         let HandOverOptions { dry_run, accepted } = options;
         self.send(&ControlRequest::HandOver { release, dry_run, accepted }).await
+    }
+
+    async fn check_role_return(&self) -> Result<RollbackCheck, Failure> {
+        self.send(&ControlRequest::CheckRollback).await
     }
 
     async fn give_role_back(&self, order: RollbackOrder) -> Result<RoleReturn, Failure> {

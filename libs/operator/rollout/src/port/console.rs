@@ -45,9 +45,13 @@ pub trait OperatorConsole {
     /// them.
     fn save_audit_log(&self, lines: &[u8]) -> Result<(), Failure>;
 
-    /// Saves a record about the clients in the operator's folder, replacing any record with the same name.
-    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure>;
+    /// Replaces a file in the operator's folder at once. By default there is no folder.
+    fn save_folder_file(&self, _name: &str, _content: &[u8]) -> Result<(), Failure> {
+        Ok(())
+    }
 
-    /// Reads a record that [`Self::save_client_record`] has saved, if it exists.
-    fn read_client_record(&self, name: &str) -> Option<Vec<u8>>;
+    /// Reads a file of that folder; `None` only if there is no such file.
+    fn read_folder_file(&self, _name: &str) -> Result<Option<Vec<u8>>, Failure> {
+        Ok(None)
+    }
 }

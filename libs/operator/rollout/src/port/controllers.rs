@@ -60,6 +60,24 @@ pub struct ControllerState {
     pub status: Option<Box<StatusReport>>,
 }
 
+/// Whether Kafka's features are raised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FeatureState {
+    /// Kafka 4 runs with the features of 3.9 or of an older release, so 3.9 can take its place.
+    Reversible,
+    /// `metadata.version` is still low, but there is no way back: the release is 3.9 itself, or another feature is raised.
+    Unraised,
+    /// `metadata.version` is that of the release, or of any Kafka 4. Raising it further belongs to a later upgrade.
+    Raised,
+}
+
+impl FeatureState {
+    /// Whether the cluster can go back to Kafka 3.9.
+    pub fn has_way_back(self) -> bool {
+        self == Self::Reversible
+    }
+}
+
 /// How a machine's files differ from those that are derived from the operator's folder.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OutdatedFiles {
@@ -75,6 +93,17 @@ pub struct OutdatedFiles {
     pub new_settings: Properties,
     /// The settings with which brokers' files are converted, derived from the same folder; `None` if they are not known.
     pub settings_for_brokers: Option<Properties>,
+}
+
+/// The copy of the record of the migration on a controller's machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordCopy {
+    /// The machine and the path, for messages.
+    pub location: String,
+    /// Tells this content of the file from any other.
+    pub checksum: String,
+    /// The record.
+    pub json: Vec<u8>,
 }
 
 /// The controllers' machines. Every method fails if the machine can't be reached.
@@ -114,6 +143,32 @@ pub trait ControllerServers {
     /// Saves on the machine what is needed to rebuild the operator's folder.
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure>;
 
+    /// Whether the machines can keep a copy of the record of the migration when our controllers are gone. If not, which is the
+    /// default, the next three methods are not called.
+    fn keeps_record_copies(&self) -> bool {
+        false
+    }
+
+    /// Reads that copy; `None` only if the machine has none.
+    async fn read_record_copy(&self, _id: NodeId) -> Result<Option<RecordCopy>, Failure> {
+        Ok(None)
+    }
+
+    /// Writes that copy, if the machine still has the one that it `replaces`. Otherwise it returns `None`.
+    async fn save_record_copy(
+        &self,
+        _id: NodeId,
+        _json: &[u8],
+        _replaces: Option<&RecordCopy>,
+    ) -> Result<Option<RecordCopy>, Failure> {
+        Ok(None)
+    }
+
+    /// Removes that copy.
+    async fn remove_record_copy(&self, _id: NodeId) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Launches our controller unless it is running, and enables it at boot.
     async fn start(&self, id: NodeId) -> Result<(), Failure>;
 
@@ -150,7 +205,11 @@ pub trait ControllerServers {
     /// The brokers, as the log of Kafka's controller has them. It needs our program and the files that were set aside.
     async fn read_brokers(&self, id: NodeId) -> Result<BrokerModes, Failure>;
 
-    /// Raises Kafka's features through this controller, and returns once it shows those of `release`.
+    /// Asks Kafka's controllers for their features, from this machine. It does not need our program.
+    async fn read_features(&self, id: NodeId) -> Result<FeatureState, Failure>;
+
+    /// Raises Kafka's features through this controller, and returns once it shows those of `release`. It does not need our
+    /// program.
     async fn raise_features(&self, id: NodeId, release: KafkaRelease) -> Result<(), Failure>;
 
     /// Repeats the last steps of a rollback, on the directory of a stopped controller. Returns what the operator should
@@ -160,8 +219,8 @@ pub trait ControllerServers {
     /// Reads the record of who has asked this controller for what, as lines of JSON.
     async fn read_audit_log(&self, id: NodeId) -> Result<Vec<u8>, Failure>;
 
-    /// Renders the report on the metadata log of that machine as HTML. `name` is what the report calls the cluster.
-    async fn make_report(&self, id: NodeId, audit_log: &[u8], name: &str) -> Result<String, Failure>;
+    /// Renders the report on the metadata log of that machine as HTML. `record` is the record of the migration, as JSON.
+    async fn make_report(&self, id: NodeId, audit_log: &[u8], record: &[u8]) -> Result<String, Failure>;
 
     /// Removes all that Kafka's controller does not need. Refused unless the directory is Kafka's.
     async fn remove_beside_kafka(&self, id: NodeId) -> Result<(), Failure>;

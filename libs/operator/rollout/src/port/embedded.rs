@@ -9,7 +9,7 @@ use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
-use super::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
+use super::{ControllerServers, ControllerState, DataDirState, FeatureState, OutdatedFiles};
 
 /// What can be seen of such controllers. It serves as [`ControllerServers`] on a route with
 /// [`has_embedded_controllers`](crate::MigrationRoute::has_embedded_controllers).
@@ -121,6 +121,10 @@ impl<T: EmbeddedControllers> ControllerServers for T {
         refuse()
     }
 
+    async fn read_features(&self, _: NodeId) -> Result<FeatureState, Failure> {
+        refuse()
+    }
+
     async fn raise_features(&self, _: NodeId, _: KafkaRelease) -> Result<(), Failure> {
         refuse()
     }
@@ -133,7 +137,7 @@ impl<T: EmbeddedControllers> ControllerServers for T {
         refuse()
     }
 
-    async fn make_report(&self, _: NodeId, _: &[u8], _: &str) -> Result<String, Failure> {
+    async fn make_report(&self, _: NodeId, _: &[u8], _: &[u8]) -> Result<String, Failure> {
         refuse()
     }
 

@@ -19,8 +19,8 @@ mod quorum;
 pub(crate) mod timed;
 
 pub use self::brokers::{
-    AgentOutcome, AgentStop, BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,
-    SwitchTarget, UnusedFile,
+    AgentOutcome, AgentStop, BrokerServers, BrokerState, KraftConfig, PreparedSwitch, ReturnTrial, SwitchOrder,
+    SwitchOutcome, SwitchTarget, UnusedFile,
 };
 pub use self::channel::ControlChannel;
 pub use self::clients::{ClientCounters, ClientReading, ErrorCount, FAILED_LOGIN, RefusalLog, RefusedClient};
@@ -28,6 +28,8 @@ pub use self::cluster::{
     BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState,
 };
 pub use self::console::OperatorConsole;
-pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
+pub use self::controllers::{
+    ControllerServers, ControllerState, DataDirState, FeatureState, OutdatedFiles, RecordCopy,
+};
 pub use self::embedded::EmbeddedControllers;
 pub use self::quorum::{ActiveController, RoleReturn};

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::record::{RecordChange, RecordCursor, RecordPage, RecordWriteOutcome};
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use control_protocol::{
-    FinalizeReport, HandOverOptions, HandOverReport, RollbackOrder, TakeoverReport, TakeoverRequest,
+    FinalizeReport, HandOverOptions, HandOverReport, RollbackCheck, RollbackOrder, TakeoverReport, TakeoverRequest,
 };
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
@@ -51,6 +52,12 @@ pub trait ActiveController {
     /// Records whether the cluster is being migrated or rolled back.
     async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure>;
 
+    /// The entries of the record of the migration that were written after this cursor.
+    async fn read_record(&self, after: &RecordCursor) -> Result<RecordPage, Failure>;
+
+    /// Changes entries of that record, if they still have the revisions that were read from this log.
+    async fn write_record(&self, log: &str, changes: &[RecordChange]) -> Result<RecordWriteOutcome, Failure>;
+
     /// Unregisters a broker that neither runs nor has replicas.
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure>;
 
@@ -68,6 +75,9 @@ pub trait ActiveController {
 
     /// Makes all our controllers hand their directories over to Kafka's controllers, and stop.
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure>;
+
+    /// Checks whether the controller role could be given back. It writes nothing, and holds up no change or permit.
+    async fn check_role_return(&self) -> Result<RollbackCheck, Failure>;
 
     /// Gives the controller role back to the brokers, after which the controllers stop.
     async fn give_role_back(&self, order: RollbackOrder) -> Result<RoleReturn, Failure>;

@@ -1,16 +1,21 @@
-//! The rolling restart, or *roll*, that all stages share. A broker's turn is always the same:
+//! The rolling restart, or *roll*, that all stages share. It repeats four things:
 //!
-//! 1. poll the cluster and the machines (`watch`), and choose the broker (`forward` or `on_zookeeper`, both pure);
-//! 2. read its machine again, derive its new file, get a permit, and have the machine switch it (`turn`);
-//! 3. wait until it is back and everything is in sync, or show why it has exited (`watch`).
+//! 1. `watch` reads the cluster, the machines and the clock into a [`RollSituation`];
+//! 2. `phase` derives one [`BrokerPhase`] for each broker;
+//! 3. `plan` derives the next step from the phases;
+//! 4. this file takes that step. For a restart, `turn` derives the new file, gets a permit, and has the machine switch.
 //!
 //! Nothing is remembered between two runs, so a roll can be stopped at any point and started again, on any machine.
 
-mod forward;
-pub(crate) mod on_zookeeper;
+mod advice;
+mod cluster_view;
 mod pace;
-mod readiness;
-mod starting;
+mod phase;
+mod plan;
+mod progress;
+mod situation;
+#[cfg(test)]
+mod tests;
 mod turn;
 mod wait_reason;
 mod watch;
@@ -20,18 +25,22 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use control_protocol::roll::{RollDirection, RollObstacle, RollQuestion};
+use control_protocol::roll::{RollDirection, RollQuestion};
 use diagnostics::{ExitStatus, Failure};
 use futures::future::join;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
-use self::wait_reason::WaitReason;
-pub(crate) use self::watch::SESSION_ENDS_WITHIN;
-use self::watch::{ClusterView, RollWatch};
+use self::phase::OwnTurn;
+pub(crate) use self::phase::{BrokerPhase, SESSION_ENDS_WITHIN};
+pub(crate) use self::plan::{RollStep, plan_next_step};
+use self::progress::RollProgress;
+pub(crate) use self::situation::RollSituation;
+pub(crate) use self::wait_reason::WaitReason;
+use self::watch::RollWatch;
 use crate::Rollout;
 use crate::waits::WaitTracker;
-use crate::wording::too_few_replicas;
+use crate::wording::name_brokers_with_verb;
 
 /// The pause between two polls is `PAUSE_FACTOR` times as long as the last poll took, but between `PAUSE_MIN` and
 /// `PAUSE_MAX`. It grows because the controller may have to go through many partitions for each poll.
@@ -71,21 +80,6 @@ impl RollGoal {
 pub(crate) enum RollAuthority {
     OurControllers,
     ZooKeeper,
-}
-
-/// The next step of a roll.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum RollStep {
-    /// Every selected broker runs in its new mode, and everything is in sync.
-    Done,
-    /// End the roll, as the operator has asked.
-    Stop,
-    /// Restart these brokers, all at the same time, or start them if they are down.
-    Restart(BTreeSet<NodeId>),
-    /// Wait until none of these reasons applies any more.
-    Wait(Vec<WaitReason>),
-    /// None of the brokers that remain can be restarted, and waiting does not help.
-    Stuck(Vec<RollObstacle>),
 }
 
 /// The outcome of one [`RollStep`].
@@ -149,7 +143,7 @@ impl<'a> BrokerRoll<'a> {
         };
         // If the controllers can't see a restart yet, its permit is all that keeps other operators out. It is then left
         // to expire.
-        if watch.are_restarts_visible() {
+        if watch.situation().are_restarts_visible() {
             self.return_permits().await;
         }
         result
@@ -170,13 +164,14 @@ impl<'a> BrokerRoll<'a> {
         let mut waits = WaitTracker::begin(Instant::now());
         let within = self.rollout.options.within;
         let mut failing_since = None;
+        let mut progress = RollProgress::new(self.rollout.console);
         loop {
             let began = Instant::now();
-            let view = watch.poll_cluster().await;
+            let polled = watch.poll_cluster().await;
             let pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
 
-            let outcome = match view {
-                Ok(view) => self.take_step(&view, watch, began, &mut failing_since).await?,
+            let outcome = match polled {
+                Ok(()) => self.take_steps(watch, &mut progress, began, &mut failing_since).await?,
                 Err(failure) => StepOutcome::HeldUp(self.tolerate_outage(failure).await?),
             };
             match outcome {
@@ -193,35 +188,69 @@ impl<'a> BrokerRoll<'a> {
         }
     }
 
-    /// Decides on the next step, and takes it. `began` is when the poll for `view` began, and `failing_since` is when
-    /// the preparation of this turn first failed.
-    async fn take_step(
+    /// Takes the planned steps until the cluster has to be polled again. `began` is when the last poll began, and
+    /// `failing_since` is when the preparation of this turn first failed.
+    async fn take_steps(
         &self,
-        view: &ClusterView,
         watch: &mut RollWatch<'_>,
+        progress: &mut RollProgress<'_>,
         began: Instant,
         failing_since: &mut Option<Instant>,
     ) -> Result<StepOutcome, Failure> {
-        let ids = match watch.decide(view).await? {
-            RollStep::Done => return Ok(StepOutcome::Done),
-            RollStep::Stop => return Err(watch.describe_interruption()),
-            RollStep::Stuck(reasons) => {
-                return Err(too_few_replicas(
-                    "restarting any remaining broker would make partitions unavailable",
-                    reasons,
-                ));
+        if self.authority == RollAuthority::OurControllers {
+            let situation = watch.situation();
+            situation.cluster.report.direction.require(self.question.direction)?;
+            progress.warn_of_new_certificates(&situation.cluster.report);
+            // Clients reach a broker as soon as it is registered, long before its replicas are in sync.
+            if self.goal == RollGoal::ZooKeeper {
+                let mut registered = situation.list_turns(OwnTurn::is_open);
+                registered.retain(|id| situation.place_of(*id).is_on_zookeeper());
+                self.rollout.attach_after_return(registered).await;
             }
-            RollStep::Wait(reasons) => return Ok(StepOutcome::HeldUp(watch.explain_wait(&reasons))),
-            RollStep::Restart(ids) => ids,
-        };
+        }
 
+        loop {
+            let phases = watch.read_phases();
+            match plan_next_step(watch.situation(), &phases)? {
+                RollStep::ReadMachines(ids) => watch.read_machines(ids).await,
+                RollStep::ReadOrder => watch.read_order().await,
+                RollStep::JudgeClients => {
+                    self.rollout.judge_restart(&watch.situation().cluster.report, progress.last_return).await?;
+                    watch.note_judged_clients();
+                }
+                RollStep::EndTurn(ids) => {
+                    watch.note_turn(&ids, OwnTurn::Back);
+                    progress.announce_return(&ids, watch.situation());
+                    self.return_permits().await;
+                }
+                RollStep::LeaveBehind(id, failure) => self.leave_behind(&[id].into(), &failure, watch),
+                RollStep::Restart(ids) => return self.restart(&ids, watch, progress, began, failing_since).await,
+                RollStep::Wait(reasons) => return Ok(StepOutcome::HeldUp(watch.situation().explain_wait(&reasons))),
+                RollStep::Stop => return Err(watch.situation().describe_interruption()),
+                RollStep::Done => return Ok(StepOutcome::Done),
+            }
+        }
+    }
+
+    async fn restart(
+        &self,
+        ids: &BTreeSet<NodeId>,
+        watch: &mut RollWatch<'_>,
+        progress: &mut RollProgress<'_>,
+        began: Instant,
+        failing_since: &mut Option<Instant>,
+    ) -> Result<StepOutcome, Failure> {
         if self.authority == RollAuthority::OurControllers {
             self.rollout.attach_before_restart().await;
         }
-        let failure = match self.prepare_turn(&ids, view, watch).await {
+        let failure = match self.prepare_turn(ids, watch).await {
             Ok(Some(turn)) => {
+                if watch.situation().list_turns(OwnTurn::is_open).is_empty() {
+                    progress.begin_turn();
+                }
                 if let Err(failure) = self.take_turn(turn, watch).await {
-                    watch.leave_behind(&ids, failure)?;
+                    let failure = watch.situation().allow_leaving_behind(ids, failure)?;
+                    self.leave_behind(ids, &failure, watch);
                 }
                 return Ok(StepOutcome::Advanced);
             }
@@ -233,10 +262,16 @@ impl<'a> BrokerRoll<'a> {
         if failure.exit() != ExitStatus::Blocked {
             let first_failure = failing_since.get_or_insert(began);
             if first_failure.elapsed() >= RETRY_TIMEOUT {
-                watch.leave_behind(&ids, failure.clone())?;
+                let failure = watch.situation().allow_leaving_behind(ids, failure.clone())?;
+                self.leave_behind(ids, &failure, watch);
             }
         }
         Ok(StepOutcome::HeldUp(failure))
+    }
+
+    fn leave_behind(&self, ids: &BTreeSet<NodeId>, failure: &Failure, watch: &mut RollWatch<'_>) {
+        self.rollout.console.print_event(&format!("WARNING: {} left behind: {failure}", name_brokers_with_verb(ids)));
+        watch.note_turn(ids, OwnTurn::Abandoned);
     }
 
     /// Returns `Ok(failure)` if the roll should wait and poll again, and an error if waiting can't help.

@@ -11,8 +11,9 @@ use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 
-use super::readiness::no_such_broker;
-use super::watch::{ClusterView, RollWatch};
+use super::advice::no_such_broker;
+use super::phase::OwnTurn;
+use super::watch::RollWatch;
 use super::{BrokerRoll, RollAuthority, RollGoal};
 use crate::broker_file::derive_returned_file;
 use crate::context::for_each_broker;
@@ -83,7 +84,7 @@ impl<'a> BrokerRoll<'a> {
                     }
                 }
                 Err(failure) if report.place_of(id).is_away() => {
-                    failures.push(failure.next(advise_on_absent_broker(id)))
+                    failures.push(failure.next(advise_on_absent_broker(id, false)))
                 }
                 Err(failure) => failures.push(failure),
             }
@@ -121,12 +122,9 @@ impl<'a> BrokerRoll<'a> {
             .list(RollPlace::is_remaining)
             .into_iter()
             .filter(|id| !due.contains(id) && !report.place_of(*id).is_away());
-        for (id, reading) in for_each_broker(others, async |id| self.rollout.read_clients(id).await).await {
-            if let Ok(reading) = reading {
-                self.rollout.save_baseline(id, reading, false)?;
-            }
-        }
-        Ok(())
+        let readings = for_each_broker(others, async |id| self.rollout.read_clients(id).await).await;
+        let readings = readings.into_iter().filter_map(|(id, reading)| Some((id, reading.ok()?)));
+        self.rollout.save_baselines(readings.collect(), false).await
     }
 
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
@@ -151,7 +149,7 @@ impl<'a> BrokerRoll<'a> {
             .await?;
         if let Some(reading) = config.clients.take() {
             let is_any_migrated = !report.list(RollPlace::is_migrated).is_empty();
-            self.rollout.save_baseline(id, reading, is_any_migrated)?;
+            self.rollout.save_baselines(vec![(id, reading)], is_any_migrated).await?;
         }
         let target = SwitchTarget::KraftMode {
             with_agent: baseline.old_release.is_some(),
@@ -162,9 +160,9 @@ impl<'a> BrokerRoll<'a> {
 
     /// Derives a broker's new file and mode. A file that an interrupted turn has already written is used as it is,
     /// because the operator may have repaired it since.
-    async fn derive_order(&self, id: NodeId, state: &BrokerState, view: &ClusterView) -> Result<SwitchOrder, Failure> {
+    async fn derive_order(&self, id: NodeId, state: &BrokerState, report: &RollReport) -> Result<SwitchOrder, Failure> {
         let file = &state.file;
-        let (target, new_file) = match (self.goal, view) {
+        let (target, new_file) = match (self.goal, self.authority) {
             (RollGoal::Migration, _) if file.has_migration_settings() => (SwitchTarget::MigrationMode, file.clone()),
             (RollGoal::Migration, _) => {
                 let settings = self
@@ -177,10 +175,10 @@ impl<'a> BrokerRoll<'a> {
                     file.without_migration_block(&state.location)?.with_migration_block(&settings),
                 )
             }
-            (RollGoal::Kraft, ClusterView::ZooKeeper) => {
+            (RollGoal::Kraft, RollAuthority::ZooKeeper) => {
                 return Err(Failure::failed("no broker is restarted into KRaft mode before the takeover"));
             }
-            (RollGoal::Kraft, ClusterView::Report(report)) => {
+            (RollGoal::Kraft, RollAuthority::OurControllers) => {
                 let (config, target) = self.derive_kraft_config(id, report).await?;
                 if file.is_for_kraft_mode() {
                     (target, file.clone())
@@ -191,13 +189,13 @@ impl<'a> BrokerRoll<'a> {
                     (target, file.convert(&config.settings, source))
                 }
             }
-            (RollGoal::ZooKeeper, ClusterView::Report(_)) => {
+            (RollGoal::ZooKeeper, RollAuthority::OurControllers) => {
                 self.record_baseline(id).await?;
                 (SwitchTarget::ZooKeeperMode, derive_returned_file(state)?.file)
             }
             // An earlier rollback left this broker behind. With migration settings it would wait for controllers that
             // are gone.
-            (RollGoal::ZooKeeper, ClusterView::ZooKeeper) => (
+            (RollGoal::ZooKeeper, RollAuthority::ZooKeeper) => (
                 SwitchTarget::ZooKeeperMode,
                 derive_returned_file(state)?.file.without_migration_block(&state.location)?,
             ),
@@ -211,27 +209,27 @@ impl<'a> BrokerRoll<'a> {
     pub(super) async fn prepare_turn(
         &self,
         ids: &BTreeSet<NodeId>,
-        view: &ClusterView,
         watch: &mut RollWatch<'_>,
     ) -> Result<Option<PermittedTurn<'a>>, Failure> {
         let states =
             try_join_all(ids.iter().map(async |id| self.rollout.read_broker(*id).await.map(|state| (*id, state))))
                 .await?;
         for (id, state) in &states {
-            let known = watch.machines.insert(*id, Ok(state.clone())).and_then(Result::ok);
-            let is_unchanged = known.is_some_and(|known| {
+            let is_unchanged = watch.situation().state_of(*id).is_some_and(|known| {
                 known.file == state.file
                     && known.is_switched() == state.is_switched()
                     && known.is_running == state.is_running
             });
+            watch.note_reading(*id, Ok(state.clone()));
             if state.is_switching || !is_unchanged {
                 return Ok(None);
             }
         }
 
+        let report = &watch.situation().cluster.report;
         let prepare = async |(id, state): &(NodeId, BrokerState)| {
             let id = *id;
-            let order = self.derive_order(id, state, view).await?;
+            let order = self.derive_order(id, state, report).await?;
             self.rollout
                 .brokers
                 .call(format!("the preparation of broker {id}"), WORK, |port| port.prepare_switch(id, order))
@@ -248,7 +246,7 @@ impl<'a> BrokerRoll<'a> {
             Err(failure) => {
                 // The permit may have been granted despite the failure. It would then be renewed without another check
                 // of the cluster.
-                if watch.are_restarts_visible() {
+                if watch.situation().are_restarts_visible() {
                     self.return_permits().await;
                 }
                 Err(failure)
@@ -308,7 +306,7 @@ impl<'a> BrokerRoll<'a> {
             }
         }
 
-        watch.note_stop(&ids);
+        watch.note_turn(&ids, OwnTurn::Ordered);
         let run = async |id: NodeId, switch: &dyn PreparedSwitch| {
             let switch = TimedPort::new(switch, rollout.console);
             let what = format!("the restart of broker {id}");
@@ -322,12 +320,14 @@ impl<'a> BrokerRoll<'a> {
                 Ok(SwitchOutcome::Launched) => rollout.note_restart(id),
                 Ok(SwitchOutcome::LeftToOperator) => is_left_to_operator = true,
                 Ok(SwitchOutcome::Failed(failure)) if self.runs_as_before(id, watch).await => {
-                    watch.note_untouched(id);
+                    watch.note_turn(&[id].into(), OwnTurn::NotTaken);
                     failures.push(failure.why(format!("broker {id} runs as before")));
                 }
                 // No run is watching when the operator starts a broker, so a broker that has exited is only noticed
                 // here.
-                Ok(SwitchOutcome::Failed(failure)) if rollout.route.has_restarts_by_operator => {
+                Ok(SwitchOutcome::Failed(failure))
+                    if rollout.route.has_restarts_by_operator && !watch.situation().place_of(id).is_alive() =>
+                {
                     failures.push(failure.next(advise_on_retirement(id)));
                 }
                 Ok(SwitchOutcome::Failed(failure)) | Err(failure) => failures.push(failure),
@@ -338,14 +338,15 @@ impl<'a> BrokerRoll<'a> {
         if is_left_to_operator {
             return Err(describe_operators_turn());
         }
-        watch.note_launch();
+        watch.note_turn(&ids, OwnTurn::Launched(Instant::now()));
         Ok(())
     }
 
     /// Reads a broker's machine, and returns whether a failed switch has left the broker running with the same file.
     async fn runs_as_before(&self, id: NodeId, watch: &RollWatch<'_>) -> bool {
         let Ok(state) = self.rollout.read_broker(id).await else { return false };
-        state.is_running && !state.is_switching && watch.has_same_file(id, &state)
+        let has_same_file = watch.situation().state_of(id).is_some_and(|known| known.file == state.file);
+        state.is_running && !state.is_switching && has_same_file
     }
 
     /// Renews the permits periodically. The roll goes on if a renewal fails, because other runs can also see a restart

@@ -18,8 +18,7 @@ use crate::broker_file::{ReturnedFile, derive_returned_file};
 use crate::context::for_each_broker;
 use crate::port::BrokerState;
 use crate::port::timed::{QUERY, WORK};
-use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, MemberMode, list_needs};
-use crate::roll::{BrokerRoll, RollAuthority, RollGoal, SESSION_ENDS_WITHIN};
+use crate::roll::{BrokerPhase, BrokerRoll, RollAuthority, RollGoal, RollSituation, SESSION_ENDS_WITHIN};
 use crate::waits::POLL_INTERVAL;
 use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
 use crate::{ClusterSurvey, Rollout};
@@ -52,8 +51,8 @@ impl MigrationStage for BrokersStage {
         refuse_start_blockers(survey)?;
 
         rollout.judge_surveyed_restart(survey).await?;
-        let members = list_members(survey);
-        let migrated = survey.seen_brokers().filter(|(id, _)| members.mode_of(*id) == MemberMode::InKraftMode);
+        let is_in_kraft_mode = |id| survey.roll().is_some_and(|roll| roll.place_of(id) == RollPlace::InKraftMode);
+        let migrated = survey.seen_brokers().filter(|(id, _)| is_in_kraft_mode(*id));
         refuse_all(
             Failure::blocked("a broker in KRaft mode needs your attention"),
             &Vec::from_iter(migrated.filter_map(|(id, state)| find_objection(id, state))),
@@ -121,14 +120,14 @@ impl MigrationStage for BrokersStage {
         if !self.needs_undoing(survey) {
             return Ok(Vec::new());
         }
-        let members = list_members(survey);
-        let mut due = list_needs(RollGoal::ZooKeeper, &survey.brokers, &members, |id| rollout.may_leave_behind(id))?;
-        due.retain(|(_, need)| need.requires_switch());
+        let situation = RollSituation::of_survey(RollGoal::ZooKeeper, survey, rollout.accepted());
+        situation.require_machines()?;
+        let due = situation.list_remaining();
 
         let replaced =
-            Vec::from_iter(due.iter().filter(|(_, need)| *need == BrokerNeed::Replacement).map(|(id, _)| *id));
+            Vec::from_iter(due.iter().filter(|(_, phase)| **phase == BrokerPhase::Stranded).map(|(id, _)| *id));
         let is_accepted = replaced.iter().all(|id| rollout.may_leave_behind(*id));
-        if !is_accepted && !survey.has_migration()? && members.list(MemberMode::OnZooKeeper).is_empty() {
+        if !is_accepted && !survey.has_migration()? && !situation.is_any_on_zookeeper() {
             return Err(Failure::blocked(
                 "brokers run in KRaft mode, but ZooKeeper shows neither a migration nor a broker",
             )
@@ -148,7 +147,7 @@ impl MigrationStage for BrokersStage {
             let brokers = counted(due.len(), "broker");
             lines.push(format!("{brokers} will be restarted in ZooKeeper mode, with the old release, one at a time."));
         }
-        for (id, state) in survey.seen_brokers().filter(|(id, _)| due.iter().any(|(due_id, _)| due_id == id)) {
+        for (id, state) in survey.seen_brokers().filter(|(id, _)| due.contains_key(id)) {
             match derive_returned_file(state) {
                 Ok(ReturnedFile { carried, .. }) if carried.is_empty() => {}
                 Ok(ReturnedFile { carried, .. }) => {
@@ -170,9 +169,10 @@ impl MigrationStage for BrokersStage {
 
         // A broker with migration settings can't start without controllers, so it is left to the stage
         // `migration-mode`, which removes those settings.
-        let members = list_members(survey);
+        let is_on_zookeeper =
+            |id: NodeId| survey.zookeeper().is_some_and(|zookeeper| zookeeper.registered.contains(&id));
         let is_unfinished = |(id, state): (NodeId, &BrokerState)| {
-            let has_not_returned = state.zookeeper_file.is_some() && members.mode_of(id) != MemberMode::OnZooKeeper;
+            let has_not_returned = state.zookeeper_file.is_some() && !is_on_zookeeper(id);
             state.is_switched() || has_not_returned && !state.file.has_migration_block()
         };
         do_controllers_serve || survey.has_migration() == Ok(false) && survey.seen_brokers().any(is_unfinished)
@@ -271,16 +271,6 @@ fn is_broker_settled(broker: &RollBroker) -> bool {
     broker.messages != MessageState::Unmeasured
         && broker.permit_holder.is_none()
         && broker.place != RollPlace::NotRegistered
-}
-
-/// Who serves in which mode, as far as a survey shows it.
-fn list_members(survey: &ClusterSurvey) -> ClusterMembers {
-    match (survey.roll(), survey.zookeeper()) {
-        (Some(report), _) => ClusterMembers::of_report(report, &Default::default()),
-        (None, zookeeper) => {
-            ClusterMembers::of_registered(zookeeper.into_iter().flat_map(|zookeeper| zookeeper.registered.clone()))
-        }
-    }
 }
 
 /// Draws the progress bar, in which a broker counts once it is back in KRaft mode.

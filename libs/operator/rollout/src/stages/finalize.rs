@@ -11,11 +11,12 @@ use tokio::time::{Instant, sleep};
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::context::for_each_broker;
 use crate::port::timed::{BULK_WORK, WORK};
+use crate::record::MigrationStep;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
 use crate::wording::describe_finalization;
 use crate::{ClusterSurvey, Rollout};
 
-const HAND_OVER_FOLLOWS: &str = "Kafka's controllers then take over, and metadata.version is raised, without another question. To stop before that, use `--until finalize`.";
+const HAND_OVER_FOLLOWS: &str = "Kafka's controllers then take over, and zk2kraft is removed, without another question. To stop before that, use `--until finalize`.";
 const UNASKED_BROKER_NOT_COMPARED: &str =
     "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
 
@@ -75,6 +76,8 @@ impl MigrationStage for FinalizeStage {
         let accepted = rollout.list_accepted_for_ending();
         rollout.leader.call("the finalization", BULK_WORK, |port| port.finalize(&accepted)).await?;
         rollout.console.print_event("finalized: ZooKeeper is no longer written to");
+        rollout.note_step(MigrationStep::Finalization, None);
+        rollout.share_record_or_warn().await;
         rollout.remove_watchers_or_warn(survey).await;
         Ok(ControlFlow::Continue(()))
     }

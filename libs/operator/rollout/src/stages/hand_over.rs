@@ -65,6 +65,9 @@ impl MigrationStage for HandOverStage {
             let release = rollout.find_release(&survey.controllers).await?;
             return rollout.ask_for_hand_over(release).await.map(ControlFlow::Break);
         }
+        if !has_begun(&survey.controllers) {
+            rollout.leave_record_on_machines().await;
+        }
         if !survey.controllers.is_any_handed_over()
             && let Err(failure) = rollout.hand_log_over(&survey.controllers).await
         {

@@ -4,12 +4,12 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use diagnostics::{Failure, counted};
+use diagnostics::{AcceptedFindings, Failure, counted};
+use tokio::time::Instant;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::broker_file::derive_returned_file;
-use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, decide_next_step, list_needs};
-use crate::roll::{BrokerRoll, RollAuthority, RollGoal, RollStep};
+use crate::roll::{BrokerPhase, BrokerRoll, RollAuthority, RollGoal, RollSituation, RollStep, plan_next_step};
 use crate::wording::too_few_replicas;
 use crate::{ClusterSurvey, MigrationRoute, Rollout};
 
@@ -91,23 +91,23 @@ impl MigrationStage for MigrationModeStage {
 
 /// Whether the roll would neither restart a broker nor wait for one.
 fn is_roll_done(survey: &ClusterSurvey) -> bool {
-    let Some(Ok(health)) = &survey.health else { return survey.controllers.has_taken_over() };
-    let members = ClusterMembers::of_health(health, &Default::default());
-    let Ok(needs) = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false) else { return false };
-    decide_next_step(RollGoal::Migration, &needs, &members, &[].into(), false) == RollStep::Done
+    let Some(Ok(_)) = &survey.health else { return survey.controllers.has_taken_over() };
+    let situation = RollSituation::of_survey(RollGoal::Migration, survey, &AcceptedFindings::default());
+    plan_next_step(&situation, &situation.list_phases(Instant::now())) == Ok(RollStep::Done)
 }
 
 /// Checks the roll, and returns how many brokers it will restart.
 async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usize, Failure> {
     let health = survey.health.clone().transpose()?.unwrap_or_default();
-    let members = ClusterMembers::of_health(&health, &Default::default());
-    let needs = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)?;
+    let situation = RollSituation::of_survey(RollGoal::Migration, survey, rollout.accepted());
+    situation.require_machines()?;
 
     // Skip the check while an earlier run's restart is unfinished. The rules would refuse such a cluster, and only the
     // roll can finish that restart.
     let is_begun = survey.seen_brokers().any(|(_, state)| state.is_switching || state.has_original_file);
-    let is_settled = members.obstacles.is_empty()
-        && !needs.iter().any(|(_, need)| matches!(need, BrokerNeed::Start | BrokerNeed::Wait));
+    let is_unsettled = |phase: BrokerPhase| phase == BrokerPhase::Down || phase.is_on_its_way_back();
+    let is_settled =
+        !situation.has_obstacles() && !situation.list_phases(Instant::now()).into_values().any(is_unsettled);
     if !is_begun || is_settled {
         rollout.check_cluster().await?;
     }
@@ -118,5 +118,5 @@ async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usi
             health.too_few_replicas,
         ));
     }
-    Ok(needs.iter().filter(|(_, need)| need.requires_switch()).count())
+    Ok(situation.list_remaining().len())
 }

@@ -2,11 +2,13 @@
 //! read it too.
 
 mod brokers;
+mod clean_up;
 mod controllers;
 mod finalize;
 mod finish;
 mod hand_over;
 mod migration_mode;
+mod report;
 mod takeover;
 
 use std::fmt;
@@ -19,13 +21,14 @@ use serde::Serialize;
 pub use self::takeover::give_role_back_as_accepted;
 use crate::{ClusterSurvey, MigrationRoute, Rollout};
 
-const STAGES: [&dyn MigrationStage; 7] = [
+const STAGES: [&dyn MigrationStage; 8] = [
     &controllers::ControllersStage,
     &migration_mode::MigrationModeStage,
     &takeover::TakeoverStage,
     &brokers::BrokersStage,
     &finalize::FinalizeStage,
     &hand_over::HandOverStage,
+    &clean_up::CleanUpStage,
     &finish::FinishStage,
 ];
 
@@ -101,7 +104,9 @@ pub enum StageName {
     Finalize,
     /// Kafka's own controllers take the place of ours.
     HandOver,
-    /// `metadata.version` is raised, and zk2kraft is removed.
+    /// The report and the runbook are written, and zk2kraft is removed.
+    CleanUp,
+    /// Kafka's features are raised. This closes the way back to Kafka 3.9.
     Finish,
 }
 
@@ -125,6 +130,7 @@ impl StageName {
             Self::Brokers => "brokers",
             Self::Finalize => "finalize",
             Self::HandOver => "hand-over",
+            Self::CleanUp => "clean-up",
             Self::Finish => "finish",
         }
     }

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::port::DataDirState;
 use crate::port::timed::BULK_WORK;
+use crate::record::MigrationStep;
 use crate::waits::WaitTracker;
 use crate::wording::{GO_BACK_BY_HAND, describe_warnings};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
@@ -84,6 +85,11 @@ impl MigrationStage for TakeoverStage {
         let duration = trial_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
         rollout.confirm(&format!("Type yes to take over{duration}:"), "the brokers were not taken over").await?;
         rollout.save_backup().await?;
+        if trial_seconds.is_some() {
+            // A trial ends with new logs, and this run carries the record over to them.
+            rollout.fetch_record().await?;
+            rollout.save_record_in_folder().await;
+        }
         if let Err(failure) = rollout.attach_for_takeover().await {
             rollout.stop_forwarding().await;
             return Err(failure);
@@ -98,12 +104,16 @@ impl MigrationStage for TakeoverStage {
                 port.take_over(TakeoverRequest { trial_seconds, ..TakeoverRequest::default() })
             })
             .await;
+        let step = trial_seconds.map_or(MigrationStep::Takeover, |seconds| MigrationStep::Trial { seconds });
+        rollout.note_step(step, taken.as_ref().err());
         if taken.is_err() || trial_seconds.is_some() {
+            rollout.save_record_in_folder().await;
             rollout.stop_forwarding().await;
         }
         match &taken {
             Ok(_) if trial_seconds.is_none() => {
                 rollout.console.print_event(IN_CHARGE);
+                rollout.share_record_or_warn().await;
                 return Ok(ControlFlow::Continue(()));
             }
             Ok(report) => {
@@ -126,6 +136,9 @@ impl MigrationStage for TakeoverStage {
         // Start the controllers again: after a trial they begin with new logs, and after a failed takeover they have
         // stopped.
         let started = rollout.start_controllers().await;
+        if started.is_ok() {
+            rollout.share_record_or_warn().await;
+        }
         taken.and(started).map(ControlFlow::Break)
     }
 
@@ -239,6 +252,11 @@ impl Rollout<'_> {
             let survey = self.survey_controllers().await;
             if survey.has_taken_over() {
                 self.console.print_event(IN_CHARGE);
+                // The run that has asked for it records it too, if it is still alive.
+                if self.fetch_record().await.is_ok() && !self.record.copy.borrow().is_attempt_open() {
+                    self.note_step(MigrationStep::Takeover, None);
+                }
+                self.share_record_or_warn().await;
                 return Ok(());
             }
             // The takeover has failed, or was only a trial.

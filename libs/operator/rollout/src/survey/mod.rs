@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
 use control_protocol::{BrokerModes, RegisteredMode};
 use diagnostics::{AcceptedFindings, AdvisedAct, Code, Failure, NextStep};
-use futures::future::{OptionFuture, join, join_all, join4};
+use futures::future::{OptionFuture, join, join_all, join5};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
@@ -18,8 +18,11 @@ pub use self::controllers::ControllerSurvey;
 pub(crate) use self::controllers::SurveyedMachine;
 use crate::context::for_each_broker;
 use crate::port::timed::{QUERY, WORK};
-use crate::port::{BrokerState, DataDirState, ZooKeeperHealth, ZooKeeperState};
-use crate::wording::{add_retirement, advise_on_absent_broker, advise_on_replaced_file, find_objection, refuse_all};
+use crate::port::{BrokerState, DataDirState, FeatureState, ZooKeeperHealth, ZooKeeperState};
+use crate::wording::{
+    add_retirement, advise_on_absent_broker, advise_on_replaced_file, advise_on_reverted_broker,
+    describe_unreadable_broker, find_objection, refuse_all,
+};
 use crate::{MigrationRoute, Rollout};
 
 /// What each broker's machine shows, or why that is not known, by the broker's id.
@@ -38,6 +41,8 @@ pub struct ClusterSurvey {
     pub(crate) roll: Option<Result<RollReport, Failure>>,
     /// The brokers in the metadata log, whether our controllers or Kafka's keep that log.
     pub(crate) modes: Option<Result<BrokerModes, Failure>>,
+    /// Kafka's features, while all of its controllers work.
+    pub(crate) features: Option<Result<FeatureState, Failure>>,
     pub(crate) brokers: BrokerStates,
     /// The running brokers in ZooKeeper mode that should have the forwarding agent, and don't.
     pub(crate) lacking_agent: BTreeSet<NodeId>,
@@ -46,6 +51,11 @@ pub struct ClusterSurvey {
 impl ClusterSurvey {
     pub(crate) fn zookeeper(&self) -> Option<&ZooKeeperState> {
         self.zookeeper.as_ref()?.as_ref().ok()
+    }
+
+    /// Kafka's features, if they are known.
+    pub(crate) fn features(&self) -> Option<FeatureState> {
+        self.features.as_ref()?.as_ref().ok().copied()
     }
 
     /// The progress of the rolling restart, if our active controller has reported it.
@@ -72,6 +82,12 @@ impl ClusterSurvey {
     /// The brokers whose machines have answered.
     pub(crate) fn seen_brokers(&self) -> impl Iterator<Item = (NodeId, &BrokerState)> {
         self.brokers.iter().filter_map(|(id, state)| Some((*id, state.as_ref().ok()?)))
+    }
+
+    /// Whether ZooKeeper or the controllers show that a broker is alive.
+    pub(crate) fn has_session(&self, id: NodeId) -> bool {
+        let is_in_zookeeper = self.zookeeper().is_some_and(|zookeeper| zookeeper.registered.contains(&id));
+        is_in_zookeeper || self.modes.iter().flatten().any(|modes| modes.get(id).is_some_and(|mode| !mode.is_fenced()))
     }
 
     /// Checks that a broker, one of our controllers or one of Kafka's was seen in charge.
@@ -129,7 +145,7 @@ impl ClusterSurvey {
         let modes = self.modes.clone().transpose()?;
         let mut failures = Vec::new();
         for (id, state) in &self.brokers {
-            if let Some(failure) = explain_unfit_broker(*id, state, modes.as_ref()) {
+            if let Some(failure) = explain_unfit_broker(*id, state, modes.as_ref(), self.has_session(*id)) {
                 failures.push(failure.with_code(MessageCode::BrokerUnfit.about(id)));
             }
         }
@@ -142,22 +158,19 @@ fn explain_unfit_broker(
     id: NodeId,
     state: &Result<BrokerState, Failure>,
     modes: Option<&BrokerModes>,
+    has_session: bool,
 ) -> Option<Failure> {
     let state = match state {
         Ok(state) => state,
-        Err(failure) => {
-            let failure = failure.clone().while_doing(format!("broker {id} can't be inspected"));
-            return Some(failure.next(advise_on_absent_broker(id)));
-        }
+        Err(failure) => return Some(describe_unreadable_broker(id, failure, has_session)),
     };
 
     if !state.file.is_for_kraft_mode() {
-        let advice = match advise_on_replaced_file(state) {
+        let repair = NextStep::from("put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml");
+        let advice = match advise_on_replaced_file(state).or_else(|| advise_on_reverted_broker(id, state)) {
             Some(advice) => advice.into(),
-            None => add_retirement(
-                &"put its file for KRaft mode there, or correct brokers.config in zk2kraft.toml".into(),
-                id,
-            ),
+            None if state.is_running || has_session => repair,
+            None => add_retirement(&repair, id),
         };
         let failure = Failure::blocked(format!("broker {id} can't start in KRaft mode with {}", state.location));
         return Some(failure.next(advice));
@@ -166,14 +179,14 @@ fn explain_unfit_broker(
     if !state.is_running {
         let down = Failure::blocked(format!("broker {id} is down: no process has {}", state.location));
         let failure = state.service_fault.clone().unwrap_or(down);
-        return Some(failure.whys(state.journal.clone()).next(advise_on_absent_broker(id)));
+        return Some(failure.whys(state.journal.clone()).next(advise_on_absent_broker(id, false)));
     }
 
     let is_in_cluster = modes.is_none_or(|modes| modes.get(id) == Some(RegisteredMode::InKraftMode));
     if !is_in_cluster {
         let absent = Failure::blocked(format!("broker {id} has a process, but is not in the cluster"));
         let failure = state.service_fault.clone().unwrap_or(absent);
-        return Some(failure.next(advise_on_absent_broker(id)));
+        return Some(failure.next(advise_on_absent_broker(id, true)));
     }
 
     find_objection(id, state)
@@ -198,12 +211,15 @@ impl Rollout<'_> {
         let accepted = self.list_accepted_for_queries();
         let question = direction.map(|direction| RollQuestion { direction, accepted, ..RollQuestion::default() });
         let needs_health = self.route.uses_migration_mode && !has_taken_over;
+        let is_kafka_in_charge =
+            controllers.machines.iter().all(|machine| machine.data_dir() == Some(DataDirState::KafkaInCharge));
 
-        let (zookeeper, health, roll, mut modes) = join4(
+        let (zookeeper, health, roll, mut modes, features) = join5(
             run_if(is_before_finalization, self.read_zookeeper()),
             run_if(needs_health, self.read_health()),
             OptionFuture::from(question.as_ref().map(|question| self.assess_roll(question))),
             self.read_modes(&controllers),
+            run_if(is_kafka_in_charge, self.read_features(&controllers)),
         )
         .await;
         if matches!(zookeeper, Some(Ok(ZooKeeperState { has_migration: false, .. }))) {
@@ -218,7 +234,17 @@ impl Rollout<'_> {
         let unlisted: BTreeSet<_> = in_log.filter(|id| !brokers.contains_key(id)).collect();
         brokers.extend(self.read_brokers(unlisted).await);
         let lacking_agent = self.list_lacking_agent(&controllers);
-        ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers, lacking_agent }
+        ClusterSurvey {
+            route: self.route.clone(),
+            controllers,
+            zookeeper,
+            health,
+            roll,
+            modes,
+            features,
+            brokers,
+            lacking_agent,
+        }
     }
 
     /// The accepted findings without `MESSAGES_LOST` and `LISTENER_CHANGED`. The controller would remember those two,
@@ -237,7 +263,9 @@ impl Rollout<'_> {
             SurveyedMachine { id, host, state }
         };
         let listed = self.controllers.call_locally(|port| port.list_controllers());
-        ControllerSurvey { machines: join_all(listed.into_iter().map(read)).await }
+        let survey = ControllerSurvey { machines: join_all(listed.into_iter().map(read)).await };
+        self.record.reach.replace(Some(crate::record::RecordReach::of(&survey)));
+        survey
     }
 
     async fn read_modes(&self, controllers: &ControllerSurvey) -> Option<Result<BrokerModes, Failure>> {
@@ -249,6 +277,14 @@ impl Rollout<'_> {
         });
         let SurveyedMachine { id, host, .. } = readable.first()?;
         Some(self.controllers.call(format!("the metadata log on {host}"), WORK, |port| port.read_brokers(*id)).await)
+    }
+
+    /// One machine is enough, because Kafka's tool asks the leader.
+    pub(crate) async fn read_features(&self, controllers: &ControllerSurvey) -> Result<FeatureState, Failure> {
+        let Some(SurveyedMachine { id, host, .. }) = controllers.machines.first() else {
+            return Err(Failure::usage("there is no controller"));
+        };
+        self.controllers.call(format!("Kafka's features on {host}"), QUERY, |port| port.read_features(*id)).await
     }
 
     pub(crate) async fn read_broker(&self, id: NodeId) -> Result<BrokerState, Failure> {

@@ -49,6 +49,7 @@ pub(crate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Clust
         controllers,
         zookeeper: None,
         health: None,
+        features: None,
         brokers: BTreeMap::new(),
         lacking_agent: BTreeSet::new(),
     }
@@ -62,7 +63,7 @@ pub(crate) fn copy(status: &mut StatusReport, in_kraft_mode: &[i32], remaining: 
 
 #[test]
 fn a_stage_is_done_only_if_the_machines_show_it() {
-    use crate::StageName::{Brokers, Controllers, Finalize, Finish, HandOver, Takeover};
+    use crate::StageName::{Brokers, CleanUp, Controllers, Finalize, Finish, HandOver, Takeover};
     type Change = fn(&mut StatusReport);
     let waiting: Change = |_| {};
     let half_way: Change = |status| copy(status, &[1], &[2]);
@@ -90,12 +91,29 @@ fn a_stage_is_done_only_if_the_machines_show_it() {
         ("ddd", waiting, Some(HandOver), Some(false)),
         ("kk-", waiting, Some(HandOver), Some(false)),
         ("..?", waiting, Some(HandOver), Some(false)),
-        ("kks", waiting, Some(Finish), Some(false)),
-        ("..k", waiting, Some(Finish), Some(false)),
-        ("...", waiting, None, Some(false)),
+        ("kks", waiting, Some(CleanUp), Some(false)),
+        ("..k", waiting, Some(CleanUp), Some(false)),
+        ("...", waiting, Some(Finish), Some(false)),
     ] {
         let survey = survey(letters, change);
         assert_eq!((survey.stage(), survey.controllers.can_be_undone()), (stage, can_be_undone), "{letters}");
+    }
+}
+
+#[test]
+fn the_migration_is_complete_only_if_kafka_has_shown_raised_features() {
+    use crate::MigrationOutcome::{AwaitingFeatures, Complete, Finalized, WithWayBack};
+    use crate::StageName::{CleanUp, Finish};
+    for (letters, features, stage, outcome) in [
+        ("...", Ok(FeatureState::Raised), None, Complete),
+        ("...", Ok(FeatureState::Reversible), Some(Finish), WithWayBack),
+        ("...", Ok(FeatureState::Unraised), Some(Finish), AwaitingFeatures),
+        ("...", Err(Failure::failed("timed out")), Some(Finish), Finalized),
+        // Release 0.1.0 raised the features first, and may have been interrupted then.
+        ("..k", Ok(FeatureState::Raised), Some(CleanUp), Finalized),
+    ] {
+        let survey = ClusterSurvey { features: Some(features), ..survey(letters, |_| {}) };
+        assert_eq!((survey.stage(), survey.summarize()), (stage, outcome), "{letters} {:?}", survey.features);
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use checks::ClientSoftware;
 use control_protocol::ClientRequestCounts;
 use metadata_core::id::NodeId;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::error_class::is_logged;
 use super::frequent::{TIMES_AS_OFTEN, compute_mean_rate, estimate_usual_rate};
@@ -20,7 +20,7 @@ use crate::port::{ClientReading, FAILED_LOGIN};
 const RATE_AFTER_A_WEEK: f64 = 1e-300;
 
 /// The readings of one broker on ZooKeeper.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 pub(super) struct BrokerBaseline {
     /// The reading from before any broker was restarted. Later readings may include refusals that those restarts have
     /// caused.
@@ -116,6 +116,11 @@ impl ClusterBaseline {
 
     pub(super) fn has_kind(&self, kind: &str) -> bool {
         self.errors.contains_key(kind)
+    }
+
+    /// Whether the old brokers refuse this client in this way too, or some client if it is not known.
+    pub(super) fn has_refused(&self, kind: &str, client: Option<&str>) -> bool {
+        self.errors.get(kind).is_some_and(|before| client.is_none_or(|client| before.clients.contains_key(client)))
     }
 
     /// The part of the `current` refusals that the baseline does not explain, if there is one. The first case that

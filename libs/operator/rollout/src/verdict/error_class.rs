@@ -141,7 +141,11 @@ pub(super) fn is_denial(kind: &str) -> bool {
 
 /// Whether a broker logs this kind with its client: a failed login, a denied right or a refused version.
 pub(super) fn is_logged(kind: &str) -> bool {
-    kind == FAILED_LOGIN || is_denial(kind) || kind.contains(".v")
+    kind == FAILED_LOGIN || is_denial(kind) || is_refused_version(kind)
+}
+
+pub(super) fn is_refused_version(kind: &str) -> bool {
+    kind.contains(".v")
 }
 
 #[cfg(test)]

@@ -1,37 +1,46 @@
 //! The roll call of the clients (`docs/design/verdict.md`). It combines what the controllers have seen with what only
 //! the brokers' machines show: refusals, and the clients' software.
 //!
-//! This file reads the servers, and `records` reads and writes the operator's folder. The other modules do no IO:
+//! This file and `round` read the servers, and `records` keeps what they have read in the record of the migration. The other
+//! modules do no IO:
 //! - `tally` sums up each broker's errors, and `baseline` compares them with those from before the restarts;
 //! - `error_class` and `frequent` decide which errors mean harm;
 //! - `rows`, `side_effects` and `software` turn the result into the rows of the roll call, and `wording` into text.
 
 mod baseline;
+mod clients_folder;
 mod error_class;
 mod frequent;
+mod headline;
 mod records;
+mod round;
 mod rows;
 mod side_effects;
 mod software;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod unproven;
+mod usage;
 mod wording;
+
+use std::time::Duration;
 
 use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport};
 use control_protocol::verdict::{ClientAnswer, RollCall};
-use diagnostics::{Failure, format_duration};
-use futures::future::join;
+use diagnostics::{AcceptedFindings, Failure, format_duration};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use self::baseline::ClusterBaseline;
 use self::frequent::{READ_AGAIN_AFTER, SuspectErrors, drop_routine, find_suspects, is_recent, keep_lasting};
+use self::headline::summarize;
 pub(crate) use self::records::KeptRollCall;
 use self::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
 use self::tally::HandOverPhase;
-use self::wording::{RollbackOption, format_row, refuse_unaccepted, summarize};
+pub(crate) use self::tally::{ClientTally, HandOverErrors};
+use self::wording::{RollbackOption, format_row, refuse_unaccepted};
 use crate::context::for_each_broker;
 use crate::port::timed::WORK;
 use crate::port::{ClientCounters, ClientReading};
@@ -40,6 +49,9 @@ use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 /// How many names a row shows: in the verdict after a restart, and in a full roll call.
 const BRIEF_NAMES_MAX: usize = 3;
 const NAMES_MAX: usize = 10;
+
+/// How long a rollback waits for the last reading of the migrated brokers.
+const LAST_READING_WITHIN: Duration = Duration::from_secs(20);
 
 impl Rollout<'_> {
     /// The roll call that this run has taken last.
@@ -52,10 +64,11 @@ impl Rollout<'_> {
     ///
     /// # Errors
     /// Blocked: clients are harmed, and that is not accepted.
-    pub async fn inquire_about_clients(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
+    pub(crate) async fn inquire_about_clients(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         if survey.controllers.is_finalized() {
-            let Some(roll_call) = self.take_roll_call_after_finalization(survey).await else { return Ok(()) };
-            return self.refuse_harm_after_finalization(&roll_call);
+            let roll_call = self.take_roll_call_after_finalization(survey).await;
+            let judged = self.refuse_harm_after_finalization(&roll_call);
+            return judged.map_err(|failure| crate::wording::advise_way_back(failure, survey.features()));
         }
         let Some(report) = survey.roll() else { return Ok(()) };
         if !has_anything_to_judge(report) {
@@ -92,42 +105,39 @@ impl Rollout<'_> {
             _ => self.take_last_roll_call().await?,
         };
         refuse_unaccepted(&roll_call, RollbackOption::Available)?;
-        self.save_roll_call(KeptRollCall::BeforeFinalize, roll_call)
+        self.save_roll_call(KeptRollCall::BeforeFinalize, roll_call).await
     }
 
     async fn take_last_roll_call(&self) -> Result<RollCall, Failure> {
         let question = RollQuestion { accepted: self.list_accepted_for_queries(), ..RollQuestion::default() };
-        let (report, controllers) = join(self.assess_roll(&question), self.survey_controllers()).await;
-        let report = report?;
-        report.clients.check()?;
+        let report = self.await_complete_round(&question).await?;
+        let controllers = self.survey_controllers().await;
+        // Any other roll call goes on without what other operators have seen, and says so.
+        self.share_record().await?;
+        self.fetch_record().await?;
         Ok(self.take_roll_call(RollCallOccasion::Finalization, &report, &controllers).await)
     }
 
-    /// Shows what has changed since the last roll call before the finalization. What was accepted then stays accepted.
-    pub(crate) async fn take_roll_call_after_finalization(&self, survey: &ClusterSurvey) -> Option<RollCall> {
-        let Some(earlier) = self.load_roll_call(KeptRollCall::BeforeFinalize) else {
-            self.console.print(
-                "clients: not seen, because this folder does not have the roll call from before the finalization",
-            );
-            return None;
-        };
-        let mut accepted = self.accepted().clone();
-        accepted.extend(earlier.rows.into_iter().flat_map(|row| row.accept));
+    /// Shows what has changed since the last roll call before the finalization. Harm that was accepted then stays
+    /// accepted. A client that was only believed to be corrected is a fault if it is refused now.
+    pub(crate) async fn take_roll_call_after_finalization(&self, survey: &ClusterSurvey) -> RollCall {
+        let mut evidence = self.begin_evidence(None).await;
+        let earlier = self.load_roll_call(KeptRollCall::BeforeFinalize).unwrap_or_default();
+        let harm = earlier.rows.into_iter().filter(|row| row.answer == ClientAnswer::Harmed);
+        let mut accepted = self.list_accepted_about_clients();
+        accepted.extend(harm.flat_map(|row| row.accept));
 
-        let phase = if self.load_roll_call(KeptRollCall::AfterFinish).is_some() {
+        evidence.phase = if self.load_roll_call(KeptRollCall::AfterFinish).is_some() {
             HandOverPhase::After
         } else if survey.controllers.is_any_handed_over() {
             HandOverPhase::During
         } else {
             HandOverPhase::Before
         };
-        let evidence =
-            ClientEvidence { controllers: self.load_controller_counts(), phase, ..ClientEvidence::default() };
         let evidence = self.add_brokers(RollCallOccasion::Inquiry, survey.brokers.keys().copied(), evidence).await;
-        let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &accepted);
-        self.verdicts.borrow_mut().latest = Some(roll_call.clone());
+        let roll_call = self.conclude_roll_call(&evidence, RollCallOccasion::Inquiry, &accepted).await;
         self.show_roll_call(&roll_call);
-        Some(roll_call)
+        roll_call
     }
 
     /// Fails if this roll call shows harm. The error does not advise a rollback, which is no longer possible.
@@ -207,25 +217,72 @@ impl Rollout<'_> {
         report: &RollReport,
         controllers: &ControllerSurvey,
     ) -> RollCall {
-        let mut evidence = ClientEvidence {
-            controllers: self.load_controller_counts(),
-            verdict: Some(report.clients.clone()),
-            ..ClientEvidence::default()
-        };
-        evidence.add_controllers(controllers);
-        self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
-
+        let evidence = self.begin_evidence(Some(controllers)).await;
+        let evidence = ClientEvidence { verdict: Some(report.clients.clone()), ..evidence };
         let evidence = self.add_brokers(occasion, report.list(RollPlace::is_migrated).into_iter(), evidence).await;
-        let roll_call = evidence.take_roll_call(occasion, self.accepted());
+        // The operator who closes the door answers for each risk, and a colleague's file may be out of date.
+        let is_last = occasion == RollCallOccasion::Finalization;
+        let accepted = if is_last { self.accepted().clone() } else { self.list_accepted_about_clients() };
+        self.conclude_roll_call(&evidence, occasion, &accepted).await
+    }
+
+    /// Records the clients at the migrated brokers once more, because a rollback's restarts erase what those have counted.
+    pub(crate) async fn record_clients_before_rollback(&self, survey: &ClusterSurvey) {
+        let migrated = survey.roll().map(|report| report.list(RollPlace::is_migrated));
+        let reading = async {
+            let evidence = self.begin_evidence(Some(&survey.controllers)).await;
+            self.read_brokers_evidence(migrated.into_iter().flatten(), evidence).await
+        };
+        match timeout(LAST_READING_WITHIN, reading).await {
+            Ok(evidence) => self.record.copy.borrow_mut().add_clients_of(&evidence, self.console.read_clock().0),
+            Err(_) => {
+                self.console.print("WARNING: the clients that were refused since the last `status` are not recorded")
+            }
+        }
+    }
+
+    /// What the record knows, after it has got the present counts of these controllers.
+    async fn begin_evidence(&self, controllers: Option<&ControllerSurvey>) -> ClientEvidence {
+        let record_gap = self.fetch_record().await.err().map(|failure| failure.what().to_owned());
+        let mut evidence = ClientEvidence { record_gap, ..ClientEvidence::default() };
+        if let Some(controllers) = controllers {
+            evidence.add_controllers(controllers);
+        }
+
+        let mut record = self.record.copy.borrow_mut();
+        for (host, counts) in &evidence.controllers {
+            record.add_controller_counts(host, counts, self.console.read_clock().0);
+        }
+        evidence.controllers = record.read_controller_counts();
+        evidence.baseline = record.read_baseline();
+        evidence.baseline.forget_forwarded(&evidence.controllers);
+        evidence.earlier = record.read_earlier_clients();
+        evidence
+    }
+
+    /// Judges the evidence, and shares it. A failure of that is only a warning, because `status` must work in any case.
+    async fn conclude_roll_call(
+        &self,
+        evidence: &ClientEvidence,
+        occasion: RollCallOccasion,
+        accepted: &AcceptedFindings,
+    ) -> RollCall {
+        let mut roll_call = evidence.take_roll_call(occasion, accepted);
+        let needed = roll_call.rows.iter().filter(|row| row.is_accepted).flat_map(|row| &row.accept);
+        let by_others = Vec::from_iter(needed.filter(|acceptance| !self.accepted().includes(acceptance)));
+        let sentences = self.record.copy.borrow().describe_standing(&by_others);
+        roll_call.evidence.extend(sentences);
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
+        self.record.copy.borrow_mut().add_clients_of(evidence, self.console.read_clock().0);
+        self.share_record_or_warn().await;
         roll_call
     }
 
-    /// A failure to save is only a warning, because `status` must work in a folder that it can't write to.
-    fn warn_if_unsaved(&self, saved: Result<(), Failure>) {
-        if let Err(failure) = saved {
-            self.console.print(&format!("WARNING: counts of refusals were not kept for later commands: {failure}"));
-        }
+    /// What this run accepts, and what stands in the `zk2kraft.toml` of any other operator.
+    fn list_accepted_about_clients(&self) -> AcceptedFindings {
+        let mut accepted = self.accepted().clone();
+        accepted.extend(self.record.copy.borrow().list_standing());
+        accepted
     }
 
     pub(crate) async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
@@ -247,19 +304,17 @@ impl Rollout<'_> {
         self.add_frequent_errors(occasion, evidence, read_at).await
     }
 
-    /// Adds what these brokers show, and what the operator's folder has kept.
+    /// Adds what these brokers show, and what the record has of their earlier readings.
     async fn read_brokers_evidence(
         &self,
         ids: impl Iterator<Item = NodeId>,
         mut evidence: ClientEvidence,
     ) -> ClientEvidence {
-        evidence.baseline = self.load_baseline();
-        evidence.baseline.forget_forwarded(&evidence.controllers);
         for (id, reading) in for_each_broker(ids, async |id| self.read_clients(id).await).await {
-            let mut history = self.load_history(id);
+            let mut history = self.record.copy.borrow().read_history(id);
             if let Ok(reading) = &reading {
                 history.note(reading, evidence.phase);
-                self.warn_if_unsaved(self.save_history(id, &history));
+                self.record.copy.borrow_mut().add_history(id, &history);
             }
             let reading = reading.map_err(|failure| failure.to_string());
             evidence.brokers.insert(
@@ -267,7 +322,7 @@ impl Rollout<'_> {
                 BrokerEvidence {
                     reading,
                     total: history.sum(),
-                    has_gap: history.has_gap,
+                    has_gap: history.has_gap(),
                     hand_over: history.hand_over,
                     frequent: SuspectErrors::new(),
                 },
@@ -284,12 +339,13 @@ impl Rollout<'_> {
         read_at: Instant,
     ) -> ClientEvidence {
         let refused = evidence.list_new_refusals();
+        let accepted = self.list_accepted_about_clients();
         let watch = async |id| {
             let counters = evidence.brokers.get(&id)?.reading.as_ref().ok()?.counters.as_ref().ok()?;
             let mut suspects = find_suspects(&evidence.baseline, counters);
             suspects.retain(|kind, _| {
                 let has_row = refused.contains_key(kind) || evidence.explains_frequent_error(kind);
-                !has_row && !self.accepted().covers(diagnostics::Code::ErrorFrequent, kind)
+                !has_row && !accepted.covers(diagnostics::Code::ErrorFrequent, kind)
             });
             if matches!(occasion, RollCallOccasion::Restart(restarted) if restarted != id) {
                 drop_routine(&mut suspects);

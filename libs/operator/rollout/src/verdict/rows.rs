@@ -1,11 +1,12 @@
 //! Builds the roll call from the evidence that was read. It does no IO.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use checks::ClientSoftware;
 use control_protocol::ClientRequestCounts;
-use control_protocol::verdict::ClientAnswer::{Harmed, NotSeen, Served};
-use control_protocol::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
+use control_protocol::verdict::ClientAnswer::{Harmed, NotSeen};
+use control_protocol::verdict::{ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
 use diagnostics::{Acceptance, AcceptedFindings, Code, counted, format_duration};
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
@@ -23,6 +24,8 @@ const NAMED_MAX: usize = 5;
 /// What the name of a row begins with if it is about a tool that writes to ZooKeeper.
 pub(super) const TOOL_WRITE_PREFIX: &str = "ZooKeeper.";
 
+const UNKNOWN_CLIENT: &str = "a client whose address is not known";
+
 /// When the roll call is taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RollCallOccasion {
@@ -30,7 +33,7 @@ pub(super) enum RollCallOccasion {
     Restart(NodeId),
     /// The operator asks, or the migration ends.
     Inquiry,
-    /// The finalization is next. The operator must now accept any refusals that could not be counted, and any requests
+    /// The finalization is next. The operator must now accept whatever could hide a harmed client, and any requests
     /// that Kafka 4 will refuse.
     Finalization,
 }
@@ -49,6 +52,18 @@ pub(super) struct BrokerEvidence {
     pub(super) frequent: SuspectErrors,
 }
 
+/// What the record knows of the clients, from all attempts.
+#[derive(Debug, Default)]
+pub(super) struct EarlierClients {
+    /// The named software that has used the cluster.
+    pub(super) seen: BTreeSet<ClientSoftware>,
+    /// The software that the new release was seen to serve.
+    pub(super) served: BTreeSet<ClientSoftware>,
+    /// The clients that were refused in earlier attempts, by the kind of refusal. `None` is one that was not identified.
+    pub(super) refused: BTreeMap<String, BTreeSet<Option<String>>>,
+    pub(super) are_some_left_out: bool,
+}
+
 /// Everything that was read for a roll call.
 #[derive(Debug, Default)]
 pub(super) struct ClientEvidence {
@@ -61,6 +76,9 @@ pub(super) struct ClientEvidence {
     /// What the active controller has seen of topics and groups; `None` after the finalization.
     pub(super) verdict: Option<ClientVerdict>,
     pub(super) phase: HandOverPhase,
+    pub(super) earlier: EarlierClients,
+    /// Why the shared record could not be read.
+    pub(super) record_gap: Option<String>,
 }
 
 /// The errors of one kind in the whole cluster, and where they were counted.
@@ -94,26 +112,34 @@ pub(super) fn format_times(count: u64) -> String {
 
 pub(super) fn describe_clients(tally: &KindTally) -> String {
     if tally.clients.is_empty() {
-        return "a client whose address is not known".to_owned();
+        return UNKNOWN_CLIENT.to_owned();
     }
     abbreviate_list(tally.clients.values().map(|(client, _)| client.describe()), NAMED_MAX, tally.clients.len())
 }
 
 /// The acceptances that a refusal needs: one for each known client, so that the next client to be refused in the same
 /// way stops the migration again.
-fn list_acceptances(code: Code, kind: &str, tally: &KindTally) -> Vec<Acceptance> {
+fn list_acceptances(kind: &str, tally: &KindTally) -> Vec<Acceptance> {
     if tally.clients.is_empty() {
-        return vec![Acceptance::new(code, kind)];
+        return vec![name_refusal(kind, None)];
     }
-    tally.clients.keys().map(|identity| Acceptance::new(code, format!("{kind}@{identity}"))).collect()
+    tally.clients.keys().map(|identity| name_refusal(kind, Some(identity))).collect()
+}
+
+fn name_refusal(kind: &str, client: Option<&str>) -> Acceptance {
+    match client {
+        Some(client) => Acceptance::new(Code::ClientsRefused, format!("{kind}@{client}")),
+        None => Acceptance::new(Code::ClientsRefused, kind),
+    }
 }
 
 impl ClientEvidence {
     pub(super) fn take_roll_call(&self, occasion: RollCallOccasion, accepted: &AcceptedFindings) -> RollCall {
         let mut rows = self.judge_software(occasion);
-        rows.extend(self.judge_usage());
+        rows.extend(self.judge_usage(occasion));
         rows.extend(self.list_gaps(occasion));
         rows.extend(self.judge_errors());
+        rows.extend(self.list_earlier_refusals(occasion));
         rows.extend(self.list_side_effects());
         rows.extend(self.list_frequent_errors());
         rows.extend(self.list_future_refusals(occasion, accepted));
@@ -126,7 +152,8 @@ impl ClientEvidence {
         rows.sort_by_key(|row| row.answer);
         let brokers_counted = self.brokers.values().filter(|broker| !broker.total.counted_for.is_zero()).count();
         let brokers_uncounted = self.brokers.len() - brokers_counted;
-        RollCall { evidence: self.describe_evidence(), rows, brokers_counted, brokers_uncounted }
+        let evidence = self.describe_evidence();
+        self.add_counts(RollCall { evidence, rows, brokers_counted, brokers_uncounted, ..RollCall::default() })
     }
 
     /// The refusals that the cluster did not have before the restarts, by kind.
@@ -183,10 +210,41 @@ impl ClientEvidence {
             if let Some(new) = new_refusals.get(&kind) {
                 let detail = self.describe_refusal(new, &errors.name_places());
                 let row = RollCallRow::new(Harmed, RowSubject::Request, sample_of_one(&kind), detail);
-                rows.push(RollCallRow { accept: list_acceptances(Code::ClientsRefused, &kind, new), ..row });
+                rows.push(RollCallRow { accept: list_acceptances(&kind, new), ..row });
             } else if let Some(detail) = self.describe_doubt(&kind, &errors) {
                 rows.push(RollCallRow::new(NotSeen, RowSubject::Request, sample_of_one(&kind), detail));
             }
+        }
+        rows
+    }
+
+    /// The clients that an earlier attempt has refused, and this one has not. No broker shows whether they were corrected, or have
+    /// only not come back yet.
+    fn list_earlier_refusals(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
+        if matches!(occasion, RollCallOccasion::Restart(_)) {
+            return Vec::new();
+        }
+        let new_refusals = self.list_new_refusals();
+        let mut rows = Vec::new();
+        for (kind, clients) in &self.earlier.refused {
+            let is_refused_again = |client: Option<&str>| {
+                new_refusals.get(kind).is_some_and(|new| client.is_none_or(|client| new.clients.contains_key(client)))
+            };
+            let is_open =
+                |client: &Option<&str>| !is_refused_again(*client) && !self.baseline.has_refused(kind, *client);
+            let open = Vec::from_iter(clients.iter().map(Option::as_deref).filter(is_open));
+            if open.is_empty() {
+                continue;
+            }
+            let names =
+                abbreviate_list(open.iter().map(|client| client.unwrap_or(UNKNOWN_CLIENT)), NAMED_MAX, open.len());
+            let detail =
+                format!("refused in an earlier attempt, to {names}. It is not known whether that was corrected");
+            let mut row = RollCallRow::new(NotSeen, RowSubject::Request, sample_of_one(kind), detail);
+            if occasion == RollCallOccasion::Finalization {
+                row.accept = open.iter().map(|client| name_refusal(kind, *client)).collect();
+            }
+            rows.push(row);
         }
         rows
     }
@@ -231,7 +289,7 @@ impl ClientEvidence {
             }
         }
         if !self.baseline.has_counters {
-            text += ". It is not known whether that happened before, because this folder has no metrics from then";
+            text += ". It is not known whether that happened before, because the record has no metrics from then";
         }
         text
     }
@@ -292,48 +350,6 @@ impl ClientEvidence {
         rows
     }
 
-    fn judge_usage(&self) -> Vec<RollCallRow> {
-        use RowSubject::{Group, Other, Partition, Topic};
-        let make_remark = |text: String| RollCallRow::new(NotSeen, Other, NameSample::default(), text);
-        let Some(ClientVerdict { coverage, unseen, remarks, .. }) = &self.verdict else {
-            return vec![make_remark("topics and groups, which are no longer watched after finalize".to_owned())];
-        };
-
-        let lists: [(ClientAnswer, RowSubject, &NameSample, &str); 9] = [
-            (Served, Topic, &coverage.served_topics, "written at the new release"),
-            (Served, Group, &coverage.served_groups, "committed at the new release"),
-            (NotSeen, Topic, &coverage.silent_topics, "written before the last restart, and not since"),
-            (NotSeen, Partition, &coverage.silent_partitions, "written before the last restart, and not since"),
-            (NotSeen, Group, &coverage.silent_groups, "no commit since the last restart, although there are members"),
-            (
-                NotSeen,
-                Group,
-                &coverage.partly_stuck_groups,
-                "commits, but not for every partition that has new messages",
-            ),
-            (NotSeen, Group, &coverage.empty_groups, "no commit since the last restart, and no members"),
-            (NotSeen, Topic, &coverage.idle_topics, "not written while the controllers have watched"),
-            (NotSeen, Group, &coverage.idle_groups, "no commit while the controllers have watched"),
-        ];
-        let mut rows = Vec::new();
-        for (answer, subject, names, detail) in lists {
-            rows.push(RollCallRow::new(answer, subject, names.clone(), detail));
-        }
-
-        let mut on_zookeeper = Vec::new();
-        for (count, noun) in [(coverage.topics_on_zookeeper, "topic"), (coverage.groups_on_zookeeper, "group")] {
-            if count > 0 {
-                on_zookeeper.push(counted(count, noun));
-            }
-        }
-        if !on_zookeeper.is_empty() {
-            let things = on_zookeeper.join(" and ");
-            rows.push(make_remark(format!("{things}: only in use at brokers on ZooKeeper since the last restart")));
-        }
-        rows.extend(unseen.iter().chain(remarks).cloned().map(make_remark));
-        rows
-    }
-
     /// The servers whose refusals could not be counted, with one row for each reason.
     fn list_gaps(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
         let mut uncounted = BTreeMap::<String, Vec<NodeId>>::new();
@@ -363,15 +379,18 @@ impl ClientEvidence {
             RollCallRow::new(NotSeen, RowSubject::Broker, ids.iter().map(NodeId::to_string).collect(), detail)
         };
         let mut rows = Vec::new();
-        for (detail, ids) in uncounted {
-            let mut row = make_row(detail, &ids);
-            if occasion == RollCallOccasion::Finalization {
-                row.accept = ids.iter().map(|id| Acceptance::new(Code::ClientsUnknown, id)).collect();
+        for (code, gaps) in [(Code::ClientsUnknown, uncounted), (Code::LogUnread, unlogged)] {
+            for (detail, ids) in gaps {
+                let mut row = make_row(detail, &ids);
+                if occasion == RollCallOccasion::Finalization {
+                    row.accept = ids.iter().map(|id| Acceptance::new(code, id)).collect();
+                }
+                rows.push(row);
             }
-            rows.push(row);
         }
-        for (detail, ids) in unlogged {
-            rows.push(make_row(detail, &ids));
+        if let Some(why) = &self.record_gap {
+            let detail = format!("what other operators' commands have read, because {why}");
+            rows.push(RollCallRow::new(NotSeen, RowSubject::Other, NameSample::default(), detail));
         }
 
         let restarted = Vec::from_iter(self.brokers.iter().filter(|(_, broker)| broker.has_gap).map(|(id, _)| *id));
@@ -412,6 +431,7 @@ impl ClientEvidence {
         }
 
         let mut sentences = vec![counts];
+        sentences.extend(self.describe_unlisted_software());
         if let Some(ClientVerdict { coverage, .. }) = &self.verdict {
             sentences.push(format!(
                 "topics and groups were watched for {}, of which {} since the last restart",

@@ -4,60 +4,116 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{ClientLogin, ClientSoftware, Kafka4Support, predict_kafka_4_support};
 use control_protocol::verdict::ClientAnswer::{NotSeen, Served};
-use control_protocol::verdict::{RollCallRow, RowSubject};
+use control_protocol::verdict::{NameSample, RollCallRow, RowSubject};
+use diagnostics::{Acceptance, Code};
 
+use super::error_class::is_refused_version;
 use super::rows::{ClientEvidence, RollCallOccasion};
 use crate::port::{ClientCounters, FAILED_LOGIN};
+use crate::record::RECORDED_CLIENTS_MAX;
 
 type SoftwareSet<'a> = BTreeSet<&'a ClientSoftware>;
 
 impl ClientEvidence {
     pub(super) fn judge_software(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
-        let make_row = |answer, software: SoftwareSet<'_>, detail: &str| {
-            let names = software.iter().map(|software| self.name_software(software)).collect();
-            RollCallRow::new(answer, RowSubject::Software, names, detail)
+        let make_row = |answer, mut software: SoftwareSet<'_>, detail: &str| {
+            software.retain(|software| !self.is_brokers_software(software));
+            let names = software.iter().map(ToString::to_string).collect();
+            let mut row = RollCallRow::new(answer, RowSubject::Software, names, detail);
+            if answer == NotSeen && occasion == RollCallOccasion::Finalization {
+                let things = BTreeSet::from_iter(software.iter().map(|one| format!("{}-{}", one.name, one.version)));
+                row.accept = things.iter().map(|thing| Acceptance::new(Code::ClientNotServed, thing)).collect();
+            }
+            row
         };
         let logged_in = self.list_logged_in_software();
-        let doubtful = self.list_doubtful_software();
+        let served = self.list_served_software();
+        let mut rows = vec![make_row(Served, served.clone(), "connected to the new release")];
 
-        let mut served = SoftwareSet::new();
         let mut faulty = BTreeMap::<_, SoftwareSet<'_>>::new();
         for software in &logged_in {
-            match self.find_fault_without_trace(software) {
-                Some(reason) => faulty.entry(reason).or_default().insert(software),
-                None => served.insert(software),
-            };
+            if let Some(reason) = self.find_fault_without_trace(software) {
+                faulty.entry(reason).or_default().insert(software);
+            }
         }
-
-        let mut rows = vec![make_row(Served, served, "connected to the new release")];
         for (reason, software) in faulty {
             rows.push(make_row(NotSeen, software, &format!("connected, but {reason}, and no broker would show that")));
         }
-        rows.push(make_row(NotSeen, doubtful.clone(), "at a listener where logins fail, and brokers don't say whose"));
 
-        let (named, unnamed): (SoftwareSet<'_>, _) =
-            self.baseline.software.iter().partition(|software| software.is_named());
-        let mut missing = &named - &doubtful;
+        let unproven = |software: SoftwareSet<'_>| -> Vec<ClientSoftware> {
+            let is_open =
+                |software: &&ClientSoftware| !served.contains(software) && !self.earlier.served.contains(software);
+            software.into_iter().filter(is_open).cloned().collect()
+        };
+        let doubtful = self.list_doubtful_software();
+        let gone = &self.list_gone_beside_refused_versions() - &self.earlier.served.iter().collect();
+        let at_failing_listeners = unproven(doubtful.clone());
+        let detail = "at a listener where logins fail, and brokers don't say whose";
+        rows.push(make_row(NotSeen, at_failing_listeners.iter().collect(), detail));
+        let detail = "came and went at a broker that has refused a version, and brokers don't say whose";
+        rows.push(make_row(NotSeen, &gone - &served, detail));
 
+        let mut missing = SoftwareSet::from_iter(self.baseline.software.iter().chain(&self.earlier.seen));
+        missing.retain(|software| software.is_named() && !logged_in.contains(software) && !doubtful.contains(software));
         if let RollCallOccasion::Restart(id) = occasion {
             missing.retain(|software| {
                 self.baseline.connected.get(&id).is_some_and(|before| before.contains_key(software))
             });
-            if let Some(broker) = self.brokers.get(&id) {
-                missing.retain(|software| {
-                    !broker.total.served.contains(software) && !broker.total.doubtful.contains(software)
-                });
-            }
+            let detail = format!("connected to broker {id} before its restart, and not since");
+            rows.push(make_row(NotSeen, missing, &detail));
+        } else {
+            let missing = unproven(missing);
             rows.push(make_row(
                 NotSeen,
-                missing,
-                &format!("connected to broker {id} before its restart, and not since"),
+                missing.iter().collect(),
+                "has used this cluster, and the new release has not served it",
             ));
-        } else {
-            rows.push(make_row(NotSeen, &missing - &logged_in, "connected to the old release, and not to the new one"));
-            rows.push(make_row(NotSeen, unnamed, "it can't be tracked unless it is refused, and may be the brokers"));
+            if self.earlier.are_some_left_out {
+                let detail = format!("clients beyond the {RECORDED_CLIENTS_MAX} that the record can name");
+                let mut row = RollCallRow::new(NotSeen, RowSubject::Other, NameSample::default(), detail);
+                if occasion == RollCallOccasion::Finalization {
+                    row.accept = vec![Acceptance::new(Code::ClientNotServed, "unrecorded")];
+                }
+                rows.push(row);
+            }
         }
         rows
+    }
+
+    /// The software that the new release is known to serve in this attempt.
+    pub(super) fn list_served_software(&self) -> SoftwareSet<'_> {
+        let gone = self.list_gone_beside_refused_versions();
+        let mut served = self.list_logged_in_software();
+        served.retain(|software| self.find_fault_without_trace(software).is_none());
+        served.retain(|software| !gone.contains(software) || self.earlier.served.contains(software));
+        served
+    }
+
+    /// The software that has no connection left, and has been at a broker that has newly refused a version. A broker closes the
+    /// connection of such a client, and logs only its address.
+    fn list_gone_beside_refused_versions(&self) -> SoftwareSet<'_> {
+        let mut refused = self.list_new_refusals();
+        refused.retain(|kind, _| is_refused_version(kind));
+        let mut gone = SoftwareSet::new();
+        for broker in self.brokers.values() {
+            if refused.keys().any(|kind| broker.total.errors.contains_key(kind)) {
+                gone.extend(broker.total.served.iter().filter(|software| self.count_connections(software) == 0));
+            }
+        }
+        gone
+    }
+
+    /// What gets no row, because it can't be told from the brokers' own connections.
+    pub(super) fn describe_unlisted_software(&self) -> Option<String> {
+        let at_new_brokers =
+            self.brokers.values().flat_map(|broker| broker.total.served.iter().chain(&broker.total.doubtful));
+        let all = self.baseline.software.iter().chain(at_new_brokers);
+        let unlisted = all.filter(|software| !software.is_named() || self.is_brokers_software(software));
+        let names = Vec::from_iter(BTreeSet::from_iter(unlisted.map(ClientSoftware::describe)));
+        if names.is_empty() {
+            return None;
+        }
+        Some(format!("not listed, because the brokers connect like that too: {}", names.join(", ")))
     }
 
     /// Describes the software at these listeners that may be the one being refused, in two lists with their
@@ -125,13 +181,9 @@ impl ClientEvidence {
         }
     }
 
-    fn name_software(&self, software: &ClientSoftware) -> String {
-        if self.baseline.releases.iter().any(|release| software.is_java_of(release)) {
-            format!("{software} (perhaps the old brokers)")
-        } else if self.list_counters().any(|counters| software.is_java_of(&counters.release)) {
-            format!("{software} (perhaps the new brokers)")
-        } else {
-            software.to_string()
-        }
+    /// Whether it is the Java client of the old or the new release. Kafka 4 serves both.
+    fn is_brokers_software(&self, software: &ClientSoftware) -> bool {
+        let new_releases = self.list_counters().map(|counters| &counters.release);
+        self.baseline.releases.iter().chain(new_releases).any(|release| software.is_java_of(release))
     }
 }

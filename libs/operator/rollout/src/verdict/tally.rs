@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::error_class::{comes_without_controller, is_denial};
 use crate::port::{ClientReading, FAILED_LOGIN, RefusedClient};
 
+/// The most clients that the tally of one process names, so that it fits into an entry of the record.
+const NAMED_CLIENTS_MAX: usize = 2_000;
+
 /// The errors or refusals of one kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct KindTally {
@@ -63,7 +66,7 @@ impl KindTally {
 
 /// The errors and the clients' software at one broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ClientTally {
+pub(crate) struct ClientTally {
     /// For how long its metrics have counted.
     pub(super) counted_for: Duration,
     pub(super) errors: BTreeMap<String, KindTally>,
@@ -115,6 +118,21 @@ impl ClientTally {
         tally
     }
 
+    /// Adds another reading of the same process.
+    pub(crate) fn add_reading(&mut self, other: &Self) {
+        self.merge(other, u64::max);
+        // The kinds with few clients come first, so that a flood of one kind can't hide the clients of another.
+        let mut kinds = Vec::from_iter(self.errors.values_mut());
+        kinds.sort_by_key(|kind| kind.clients.len());
+        let mut room = NAMED_CLIENTS_MAX;
+        for kind in kinds {
+            while kind.clients.len() > room {
+                kind.clients.pop_last();
+            }
+            room -= kind.clients.len();
+        }
+    }
+
     /// As [`KindTally::merge`].
     fn merge(&mut self, other: &Self, join: fn(u64, u64) -> u64) {
         self.counted_for = Duration::from_secs(join(self.counted_for.as_secs(), other.counted_for.as_secs()));
@@ -131,45 +149,48 @@ impl ClientTally {
 pub(super) enum HandOverPhase {
     #[default]
     Before,
-    /// It has begun. This lasts until the roll call of `finish`, which knows that Kafka's controllers work.
+    /// It has begun. This lasts until the roll call of `clean-up`, which knows that Kafka's controllers work.
     During,
     After,
 }
 
 /// A broker's totals of errors around the hand-over, by kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct HandOverErrors {
+pub(crate) struct HandOverErrors {
     /// All that it had at its last reading before the hand-over.
     pub(super) before: BTreeMap<String, u64>,
     /// Those that were added during it, and that the lack of a controller explains.
     pub(super) during: BTreeMap<String, u64>,
 }
 
+impl HandOverErrors {
+    /// Adds what another command has noted of the same broker.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        for (own, other) in [(&mut self.before, &other.before), (&mut self.during, &other.during)] {
+            for (kind, count) in other {
+                let total = own.entry(kind.clone()).or_default();
+                *total = (*total).max(*count);
+            }
+        }
+    }
+}
+
 /// All readings of one broker since its restart into KRaft mode.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct BrokerHistory {
-    /// The sum of its earlier processes.
-    ended: ClientTally,
-    /// Identifies the process that `current` belongs to.
-    process: String,
-    current: ClientTally,
-    /// Whether a process has ended. What it counted after its last reading is lost.
-    pub(super) has_gap: bool,
-    #[serde(default)]
+    /// What each of its processes has counted.
+    pub(super) processes: BTreeMap<String, ClientTally>,
     pub(super) hand_over: HandOverErrors,
 }
 
 impl BrokerHistory {
+    /// Whether a process has ended. What it counted after its last reading is lost.
+    pub(super) fn has_gap(&self) -> bool {
+        self.processes.len() > 1
+    }
+
     pub(super) fn note(&mut self, reading: &ClientReading, phase: HandOverPhase) {
-        if reading.process != self.process {
-            if !self.process.is_empty() {
-                self.has_gap = true;
-            }
-            self.ended = self.sum();
-            self.current = ClientTally::default();
-            self.process.clone_from(&reading.process);
-        }
-        self.current.merge(&ClientTally::of(reading), u64::max);
+        self.processes.entry(reading.process.clone()).or_default().add_reading(&ClientTally::of(reading));
 
         for (kind, tally) in self.sum().errors {
             let before = self.hand_over.before.get(&kind).copied().unwrap_or_default();
@@ -182,8 +203,10 @@ impl BrokerHistory {
     }
 
     pub(super) fn sum(&self) -> ClientTally {
-        let mut sum = self.ended.clone();
-        sum.merge(&self.current, u64::saturating_add);
+        let mut sum = ClientTally::default();
+        for tally in self.processes.values() {
+            sum.merge(tally, u64::saturating_add);
+        }
         sum
     }
 }

@@ -11,11 +11,13 @@ use metadata_core::id::NodeId;
 
 use super::baseline::{BrokerBaseline, ClusterBaseline};
 use super::frequent::{READ_AGAIN_AFTER, SuspectErrors, find_suspects, keep_lasting};
+use super::headline::{Headline, choose_headline};
 use super::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
 use super::tally::HandOverPhase::{After, Before, During};
 use super::tally::{BrokerHistory, HandOverPhase};
-use super::wording::{Headline, RollbackOption, choose_headline, format_row, refuse_unaccepted};
+use super::wording::{RollbackOption, format_row, refuse_unaccepted};
 use crate::port::{ClientCounters, ClientReading, ErrorCount, RefusalLog, RefusedClient};
+use crate::record::MigrationRecord;
 
 const DENIED: &str = "Produce.TOPIC_AUTHORIZATION_FAILED";
 
@@ -116,13 +118,12 @@ fn gather_in_phases(baseline: ClusterBaseline, after: &[(ReadingBuilder, HandOve
     let mut history = BrokerHistory::default();
     for (reading, phase) in after {
         history.note(&reading.0, *phase);
-        history = serde_json::from_slice(&serde_json::to_vec(&history).unwrap()).unwrap();
     }
     let reading = Ok(after.last().unwrap().0.0.clone());
     let broker = BrokerEvidence {
         reading,
         total: history.sum(),
-        has_gap: history.has_gap,
+        has_gap: history.has_gap(),
         hand_over: history.hand_over,
         frequent: SuspectErrors::new(),
     };
@@ -380,10 +381,8 @@ fn the_new_brokers_own_connections_do_not_pass_for_clients() {
     }
     let evidence = gather(make_baseline(1, &quiet()), &[after]);
     let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &Default::default());
-    assert_eq!(
-        list_names(&roll_call, ClientAnswer::Served, RowSubject::Software),
-        ["apache-kafka-java 4.3.0 at IN", "apache-kafka-java 4.4.0 at IN (perhaps the new brokers)"]
-    );
+    assert_eq!(list_names(&roll_call, ClientAnswer::Served, RowSubject::Software), ["apache-kafka-java 4.3.0 at IN"]);
+    assert!(roll_call.evidence.iter().any(|sentence| sentence.ends_with("too: apache-kafka-java 4.4.0")));
 }
 
 #[test]
@@ -563,4 +562,91 @@ fn software_that_had_no_connection_has_lost_none() {
     let after = quiet().failed_logins("SCRAM", "10.0.0.7", 1).connected("2.3.0", 0);
     let suspects = gather(make_baseline(1, &quiet()), &[after]).describe_suspect_software(&["SCRAM".to_owned()].into());
     assert_eq!(suspects.map(|(_, software)| software.len()), [0, 1]);
+}
+
+/// Plays attempts on one record. Each has broker 1's reading on ZooKeeper, and its readings in KRaft mode.
+fn gather_over_attempts(attempts: &[(ReadingBuilder, Vec<ReadingBuilder>)]) -> ClientEvidence {
+    let mut record = MigrationRecord::default();
+    let mut evidence = ClientEvidence::default();
+    for (number, (before, after)) in attempts.iter().enumerate() {
+        // Each attempt has an operator whose clock is further behind.
+        let now_ms = 1000 - 100 * i64::try_from(number).unwrap();
+        record.add_baselines(vec![(NodeId(1), before.0.clone())], false, now_ms);
+        for reading in after {
+            let reading =
+                ClientReading { process: format!("{} in attempt {number}", reading.0.process), ..reading.0.clone() };
+            let mut history = record.read_history(NodeId(1));
+            history.note(&reading, Before);
+            record.add_history(NodeId(1), &history);
+            evidence =
+                ClientEvidence { earlier: record.read_earlier_clients(), ..gather(record.read_baseline(), &[quiet()]) };
+            evidence.brokers.entry(NodeId(1)).and_modify(|broker| {
+                broker.total = history.sum();
+                broker.reading = Ok(reading);
+            });
+            record.add_clients_of(&evidence, now_ms);
+            record = MigrationRecord::parse(&record.to_json().unwrap()).unwrap();
+        }
+    }
+    evidence
+}
+
+#[test]
+fn no_client_of_any_attempt_passes_the_point_of_no_return_unseen() {
+    const JOB: &str = "CLIENT_NOT_SERVED:librdkafka-2.8.0";
+    const REFUSAL: &str = "CLIENTS_REFUSED:Produce.v2@10.0.0.7";
+    let has_run = || quiet().connected("2.8.0", 0);
+    let is_refused = || has_run().logged("Produce.v2", None, "10.0.0.7", 1);
+    let brokers_only = || {
+        let mut reading = quiet();
+        let software =
+            ClientSoftware { listener: "IN".into(), name: "apache-kafka-java".into(), version: "3.9.2".into() };
+        reading.counters().release = "3.9.2".to_owned();
+        reading.counters().connections.push((software, 2));
+        reading
+    };
+    for (what, attempts, expected) in [
+        ("the old brokers are gone", vec![(brokers_only(), vec![quiet()])], vec![]),
+        ("a job has run again", vec![(has_run(), vec![has_run()])], vec![]),
+        ("it has not", vec![(has_run(), vec![quiet()])], vec![JOB]),
+        (
+            "only the first attempt has heard of it",
+            vec![(has_run(), vec![quiet()]), (quiet(), vec![quiet()])],
+            vec![JOB],
+        ),
+        ("it was served in that attempt", vec![(has_run(), vec![has_run()]), (quiet(), vec![quiet()])], vec![]),
+        (
+            "it is refused, and a reboot follows",
+            vec![(quiet(), vec![is_refused(), quiet().restarted()])],
+            vec![JOB, REFUSAL],
+        ),
+        ("it has forced a rollback", vec![(quiet(), vec![is_refused()]), (quiet(), vec![quiet()])], vec![JOB, REFUSAL]),
+        ("and has run since", vec![(quiet(), vec![is_refused()]), (quiet(), vec![has_run()])], vec![REFUSAL]),
+        ("it was served before another was refused", vec![(quiet(), vec![has_run(), is_refused()])], vec![REFUSAL]),
+        ("the log can't be read", vec![(quiet(), vec![quiet().without_log()])], vec!["LOG_UNREAD:1"]),
+    ] {
+        let evidence = gather_over_attempts(&attempts);
+        assert_eq!(list_blockers(&evidence, RollCallOccasion::Finalization, ""), expected, "{what}");
+        assert!(list_blockers(&evidence, RollCallOccasion::Finalization, &expected.join(",")).is_empty(), "{what}");
+        let is_harmed_now = what.contains("refused");
+        assert_eq!(!list_blockers(&evidence, RollCallOccasion::Inquiry, "").is_empty(), is_harmed_now, "{what}");
+    }
+}
+
+#[test]
+fn counts_that_a_controller_has_lost_are_kept_until_the_next_attempt() {
+    let counts = |since, count| {
+        let refused = [("login".to_owned(), RequestTally { count, ..RequestTally::default() })].into();
+        ClientRequestCounts { since, refused, ..ClientRequestCounts::default() }
+    };
+    let list_counts = |record: &MigrationRecord| {
+        Vec::from_iter(record.read_controller_counts().values().map(|counts| counts.refused["login"].count))
+    };
+    let mut record = MigrationRecord::default();
+    for (since, count, expected) in [(5, 1, vec![1]), (5, 7, vec![7]), (9, 1, vec![1, 7])] {
+        record.add_controller_counts("c1", &counts(since, count), 10);
+        assert_eq!(list_counts(&record), expected);
+    }
+    record.add_baselines(vec![(NodeId(1), quiet().0)], false, 20);
+    assert!(list_counts(&record).is_empty());
 }

@@ -1,7 +1,8 @@
 //! A roll call as lines for the terminal, and as a refusal. Pure.
 
-use control_protocol::verdict::{ClientAnswer, RollCall, RollCallRow};
-use diagnostics::{Code, Failure, OperatorAction};
+use control_protocol::verdict::{ClientAnswer, RollCall, RollCallRow, RowSubject};
+use diagnostics::{Acceptance, Code, Failure, OperatorAction};
+use metadata_core::foreign_text::abbreviate_list;
 
 use super::rows::TOOL_WRITE_PREFIX;
 
@@ -19,57 +20,8 @@ pub(super) enum RollbackOption {
     Gone,
 }
 
-/// The result in a few words. It never says that all is well, because some clients may not have been seen.
-pub(super) fn summarize(roll_call: &RollCall) -> String {
-    match choose_headline(roll_call) {
-        Headline::Harmed => "SOME ARE HARMED".to_owned(),
-        Headline::HarmAhead => "some will be harmed at the end of the migration".to_owned(),
-        Headline::HarmAccepted => "some are harmed, which you have accepted".to_owned(),
-        Headline::SideEffects => "the migration itself has affected some".to_owned(),
-        Headline::Unknown => "not known, because errors were looked for at no broker".to_owned(),
-        Headline::PartlyKnown => {
-            let RollCall { brokers_counted, brokers_uncounted, .. } = roll_call;
-            let all = brokers_counted + brokers_uncounted;
-            format!("no harm was seen at {brokers_counted} of {all} brokers, and the rest is not known")
-        }
-        Headline::NoHarmSeen => "no harm was seen".to_owned(),
-    }
-}
-
-/// What a roll call says first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Headline {
-    Harmed,
-    HarmAhead,
-    HarmAccepted,
-    SideEffects,
-    Unknown,
-    PartlyKnown,
-    NoHarmSeen,
-}
-
-pub(super) fn choose_headline(roll_call: &RollCall) -> Headline {
-    let is_harmed = |row: &&RollCallRow| row.answer == ClientAnswer::Harmed && !row.is_caused_by_migration;
-    let harmed = Vec::from_iter(roll_call.rows.iter().filter(is_harmed));
-    if harmed.iter().any(|row| row.is_blocking()) {
-        Headline::Harmed
-    } else if harmed.iter().any(|row| !row.is_accepted) {
-        Headline::HarmAhead
-    } else if !harmed.is_empty() {
-        Headline::HarmAccepted
-    } else if roll_call.rows.iter().any(|row| row.is_caused_by_migration) {
-        Headline::SideEffects
-    } else if roll_call.brokers_counted == 0 {
-        Headline::Unknown
-    } else if roll_call.brokers_uncounted > 0 {
-        Headline::PartlyKnown
-    } else {
-        Headline::NoHarmSeen
-    }
-}
-
 pub(super) fn format_row(row: &RollCallRow, names_max: usize) -> String {
-    format!("  {:<8}  {}", row.answer.label(), row.describe(names_max))
+    format!("  {:<9} {}", row.answer.label(), row.describe(names_max))
 }
 
 /// Fails if the roll call has a blocking row that the operator has not accepted.
@@ -83,7 +35,10 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) 
     }
 
     let has_code = |code| blocking.iter().flat_map(|row| &row.accept).any(|acceptance| acceptance.code() == code);
-    let is_refused = has_code(Code::ClientsRefused) || has_code(Code::ErrorFrequent);
+    let is_harmed = |row: &&&RollCallRow| row.answer == ClientAnswer::Harmed;
+    let harm = Vec::from_iter(blocking.iter().filter(is_harmed).flat_map(|row| &row.accept).map(Acceptance::code));
+    let is_refused = harm.contains(&Code::ClientsRefused) || harm.contains(&Code::ErrorFrequent);
+    let may_be_away = has_code(Code::ClientNotServed) || (has_code(Code::ClientsRefused) && !is_refused);
     let is_tool = |row: &RollCallRow| row.things.names.iter().any(|name| name.starts_with(TOOL_WRITE_PREFIX));
     let has_tool = blocking.iter().any(|row| is_tool(row));
     let will_be_refused = blocking
@@ -95,6 +50,8 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) 
         "clients send requests that Kafka 4 will refuse"
     } else if has_tool {
         "a tool still writes to ZooKeeper"
+    } else if may_be_away || has_code(Code::GroupStalled) {
+        "some clients were not seen to work with the new release"
     } else {
         "it is not known whether clients are refused"
     };
@@ -113,6 +70,16 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) 
     if has_tool {
         failure = failure.next("find the script or role that made those changes, and give its tool --bootstrap-server in place of ZooKeeper's address");
     }
+    if has_code(Code::ClientNotServed) {
+        failure =
+            failure.next("run those programs once, or wait until they have run, and then run the same command again");
+    }
+    if has_code(Code::GroupStalled) {
+        failure = failure.next("look at the logs of those groups' members: this ends as soon as they commit again");
+    }
+    if has_code(Code::LogUnread) {
+        failure = failure.next("search those brokers' logs yourself: see LOG_UNREAD in docs/guides/troubleshooting.md");
+    }
     if has_code(Code::ClientsUnknown) {
         failure = failure.next("let those brokers offer JMX: see CLIENTS_UNKNOWN in docs/guides/troubleshooting.md");
     }
@@ -120,9 +87,15 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, rollback: RollbackOption) 
         failure = failure.next_by(OperatorAction::RollBack, "to have them served again at once, go back");
     }
     for row in blocking.iter().take(REASONS_MAX) {
-        let name = row.things.names.join(", ");
-        let action = OperatorAction::accept(row.accept.iter().cloned());
-        failure = failure.next_by(action, format!("once {name} is corrected, or if it does no harm, go on"));
+        let name = abbreviate_list(&row.things.names, NAMES_MAX, row.things.count);
+        let condition = match (row.answer, row.subject) {
+            (ClientAnswer::Harmed, _) | (_, RowSubject::Request) => {
+                format!("once {name} is corrected, or if it does no harm")
+            }
+            (_, RowSubject::Software) => format!("if you no longer use {name}, or know that it works"),
+            _ => "if you know that no client is harmed".to_owned(),
+        };
+        failure = failure.next_by(OperatorAction::accept(row.accept.iter().cloned()), format!("{condition}, go on"));
     }
     Err(failure.with_codes(blocking.iter().flat_map(|row| &row.accept)).field("roll_call", roll_call))
 }

@@ -160,7 +160,8 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     for (key, why) in find_ignored_settings(|key| config.get(key)) {
         // Settings that are compared with the controllers', such as plug-ins, are reported by `shared_settings`.
         if !is_compared(key) {
-            let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
+            let cause =
+                format!("the brokers still apply {key}, but zk2kraft's controllers don't at their own ports: {why}");
             let remedy = "Apache Kafka's own controllers apply it again if it is in their kafka.properties";
             report(Code::SettingIgnored, cause, remedy);
         }

@@ -2,18 +2,15 @@
 
 use diagnostics::Code;
 use kafka_config::definitions::ConfigRefusal;
+use kafka_config::is_password_key;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
-use kafka_config::kraft_mode::in_metadata::{
-    TranslatedConfig, check_for_kafka_4, describe_resource, translate_all_configs,
-};
-use kafka_config::{BrokerRelease, is_password_key};
+use kafka_config::kraft_mode::in_metadata::{check_for_kafka_4, describe_resource, translate_all_configs};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::log::METADATA_TOPIC;
-use metadata_core::shell_command;
 
-use crate::remedies::{KafkaTools, write_script};
+use super::lapsing_limits::is_lapsing_limit;
 use crate::{ClusterFacts, Finding, FindingSubject};
 
 pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
@@ -37,70 +34,52 @@ pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 /// The metadata, if its configs have to suit Kafka 4.
-fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
+pub(super) fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
     if facts.controllers.target == TargetRelease::Kafka4 { facts.image.as_ref() } else { None }
 }
 
-/// Reports dynamic configs that Kafka 4 has removed or renamed.
+/// Reports dynamic configs that Kafka 4 ignores, unless a limit lapses with them.
 pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
-    let translated = Vec::from_iter(image_for_kafka_4(facts).into_iter().flat_map(translate_all_configs));
-    let tools = KafkaTools::of(facts);
-    let set_replacements = |config: &TranslatedConfig| {
-        let kind = ConfigResourceType::from_code(config.original.resource_type);
-        let entity = match (kind, config.original.resource_name.as_str()) {
-            (ConfigResourceType::Broker, "") => shell_command!("--entity-type brokers --entity-default"),
-            (ConfigResourceType::Broker, id) => shell_command!("--entity-type brokers --entity-name {}", id),
-            (_, topic) => shell_command!("--entity-type topics --entity-name {}", topic),
-        };
-        let pairs =
-            config.replacements.iter().map(|new| format!("{}={}", new.name, new.value.as_deref().unwrap_or_default()));
-        tools.alter_configs(&entity, &shell_command!("--add-config {}", Vec::from_iter(pairs).join(",")))
-    };
-    let script =
-        write_script("rename-configs.sh", translated.iter().filter(|config| config.is_renamed()).map(set_replacements));
-
-    // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. We can't tell 3.6 from 3.5, so 3.7 is
-    // required here.
-    let knows_new_names = facts.brokers.releases.values().min().is_some_and(|oldest| *oldest >= BrokerRelease::V3_7);
-
-    let finding = |config: &TranslatedConfig| {
-        let name = &config.original.name;
-        let kind = ConfigResourceType::from_code(config.original.resource_type);
-        let subject = config_resource_subject(kind, &config.original.resource_name);
-        // Only topics need this advice, because Kafka 4 accepts any name among the configs of brokers.
-        let topic_advice = match kind {
-            ConfigResourceType::Topic => {
-                "take it out of tools that create or configure topics, because Kafka 4 refuses requests that set it; "
-            }
-            _ => "",
-        };
-        if !config.is_renamed() {
-            // A config that keeps its name and only gets another value is reported by `refused_configs`.
-            if !config.replacements.is_empty() {
-                return None;
-            }
-            // It must be deleted before the first restart. Afterwards kafka-configs.sh refuses to delete it, because
-            // brokers of Kafka 4 don't show the config.
-            let remedy = format!(
-                "{topic_advice}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart"
-            );
-            let cause = format!("Kafka 4 ignores {name}: {}", config.change.what);
-            return Some(Finding::new(Code::ConfigGone, subject, cause, remedy));
+    let Some(image) = image_for_kafka_4(facts) else { return Vec::new() };
+    let mut found = Vec::new();
+    for config in translate_all_configs(image) {
+        // A config that keeps its name and only gets another value is reported by `refused_configs`.
+        let keeps_its_name = !config.is_renamed() && !config.replacements.is_empty();
+        if keeps_its_name || is_lapsing_limit(image, &config) {
+            continue;
         }
 
-        let names = Vec::from_iter(config.replacements.iter().map(|new| new.name.as_str())).join(" and ");
-        let cause = format!(
-            "Kafka 4 ignores {name}. The hand-over sets {names} in its place; until then restarted brokers have no such limit"
-        );
-        let (remedy, files) = if knows_new_names {
-            (format!("to keep the limit meanwhile, set them now: `sh {}`", script.path), vec![script.clone()])
+        let name = &config.original.name;
+        let kind = ConfigResourceType::from_code(config.original.resource_type);
+        let cause = if config.is_renamed() {
+            format!(
+                "Kafka 4 ignores {name}, which restricts nothing here. Until the hand-over restarted brokers apply their \
+                 own limits for timestamps, if they have any"
+            )
         } else {
-            let remedy = "if that matters, don't pause before the hand-over: brokers before 3.6 refuse the new names";
-            (remedy.to_owned(), Vec::new())
+            format!("Kafka 4 ignores {name}: {}", config.change.what)
         };
-        Some(Finding { files, ..Finding::new(Code::ConfigRenamed, subject, cause, format!("{topic_advice}{remedy}")) })
-    };
-    translated.iter().filter_map(finding).collect()
+        // It must be deleted before the first restart. Afterwards kafka-configs.sh refuses to delete it, because
+        // brokers of Kafka 4 don't show the config.
+        let remedy = format!(
+            "{}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart",
+            advise_on_tools(kind)
+        );
+        let subject = config_resource_subject(kind, &config.original.resource_name);
+        found.push(Finding::new(Code::ConfigGone, subject, cause, remedy));
+    }
+    found
+}
+
+/// The beginning of the remedy for a config that Kafka 4 has dropped. Only topics need it, because Kafka 4 accepts any
+/// name among the configs of brokers.
+pub(super) fn advise_on_tools(kind: ConfigResourceType) -> &'static str {
+    match kind {
+        ConfigResourceType::Topic => {
+            "take it out of tools that create or configure topics, because Kafka 4 refuses requests that set it; "
+        }
+        _ => "",
+    }
 }
 
 /// Reports values of dynamic configs that Kafka 4 refuses. Brokers in ZooKeeper mode accept them, so new ones can
@@ -156,7 +135,7 @@ pub(super) fn dynamic_reporters(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 /// The subject of a finding about the configs of this topic, broker or other resource.
-fn config_resource_subject(kind: ConfigResourceType, name: &str) -> FindingSubject {
+pub(super) fn config_resource_subject(kind: ConfigResourceType, name: &str) -> FindingSubject {
     match (kind, name.parse()) {
         (ConfigResourceType::Topic, _) => FindingSubject::Topic(name.to_owned()),
         (ConfigResourceType::Broker, Ok(id)) => NodeId(id).into(),
@@ -172,22 +151,6 @@ mod tests {
     use metadata_core::uuid::Uuid;
 
     use super::*;
-
-    #[test]
-    fn only_brokers_that_know_the_new_names_of_a_config_are_to_get_them_early() {
-        let limit = ("t1", "message.timestamp.difference.max.ms", "9");
-        let mut facts = crate::rules::partitions::tests::facts_with(&[(&[1], &[1])], &[limit]);
-        for (release, count) in [(BrokerRelease::V2_8, 0), (BrokerRelease::V3_7, 1)] {
-            facts.brokers.releases.insert(NodeId(1), release);
-            let Finding { code, files, .. } = ignored_configs(&facts).remove(0);
-            assert_eq!((code, files.len()), (Code::ConfigRenamed, count));
-            assert!(
-                files
-                    .iter()
-                    .all(|file| file.text.contains("timestamp.before.max.ms=9,message.timestamp.after.max.ms=9"))
-            );
-        }
-    }
 
     #[test]
     fn what_would_keep_the_target_release_from_starting_stops_a_restart() {

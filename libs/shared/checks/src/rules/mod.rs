@@ -7,6 +7,7 @@ mod brokers;
 mod clients;
 mod controllers;
 mod forwarding;
+mod lapsing_limits;
 mod machines;
 mod metadata;
 mod neighbours;
@@ -105,7 +106,8 @@ const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
         (old_releases::unsupported_releases, Settings, &[Takeover]),
         (old_releases::releases_to_follow, Settings, &[]),
         (old_releases::old_message_formats, Metadata, &[Permit]),
-        (old_releases::static_quotas, Settings, &[]),
+        (lapsing_limits::static_quotas, Metadata, &[Permit]),
+        (lapsing_limits::timestamp_limits, Metadata, &[Permit, Report]),
         (broker_settings::unfit_settings, Settings, &[Takeover, InCharge]),
         (shared_settings::harmful_differences, Settings, &[Start]),
         (shared_settings::differences, Settings, &[Takeover, InCharge, Restart]),

@@ -6,10 +6,9 @@ use kafka_config::controller_config::keys;
 use kafka_config::{BrokerRelease, ProtocolVersion};
 use kafka_wire::client::keys::{MESSAGE_FORMAT, PROTOCOL_VERSION};
 use metadata_core::id::NodeId;
-use metadata_core::image::{ConfigResourceType, QuotaEntity};
-use metadata_core::shell_command;
+use metadata_core::image::ConfigResourceType;
 
-use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
+use crate::{BrokerMode, ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
 const EXPORT: &str = "or stop the cluster, and use `zk2kraft export`";
 
@@ -79,8 +78,8 @@ pub(super) fn check_message_format(key: &str, format: &str) -> Option<(String, S
 
 pub(super) fn old_message_formats(ClusterFacts { brokers, image, .. }: &ClusterFacts) -> Vec<Finding> {
     const KEY: &str = "message.format.version";
-    let is_obeyed =
-        brokers.running.iter().any(|id| brokers.protocols.get(id).is_none_or(|protocol| protocol.is_before_3_0()));
+    let mut on_zookeeper = brokers.running.iter().filter(|id| brokers.modes.get(*id) != Some(&BrokerMode::KRaft));
+    let is_obeyed = on_zookeeper.any(|id| brokers.protocols.get(id).is_none_or(|protocol| protocol.is_before_3_0()));
     if !is_obeyed {
         return Vec::new();
     }
@@ -94,43 +93,15 @@ pub(super) fn old_message_formats(ClusterFacts { brokers, image, .. }: &ClusterF
     found.collect()
 }
 
-pub(super) fn static_quotas(ClusterFacts { brokers, image, .. }: &ClusterFacts) -> Vec<Finding> {
-    if brokers.old_release() != Some(BrokerRelease::V2_8) {
-        return Vec::new();
-    }
-
-    let any_client = QuotaEntity([("client-id".into(), None)].into());
-    let dynamic = image.as_ref().and_then(|image| image.quotas().get(&any_client));
-    let mut found = Vec::new();
-    for file in &brokers.files {
-        for (key, quota) in
-            [("quota.producer.default", "producer_byte_rate"), ("quota.consumer.default", "consumer_byte_rate")]
-        {
-            let Some(rate) = file.config.get(key) else { continue };
-            if dynamic.is_some_and(|quotas| quotas.contains_key(quota)) {
-                continue;
-            }
-            let command = shell_command!(
-                "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type clients --entity-default --alter --add-config {}",
-                format!("{quota}={rate}")
-            );
-            let cause = format!("only Kafka 2 obeys {key}, so its clients will have no such quota after its restart");
-            found.push(Finding::new(Code::QuotaLapses, file.subject(), cause, command.to_string()));
-        }
-    }
-    found
-}
-
 #[cfg(test)]
 mod tests {
-    use BrokerRelease::{Before2_1, V2_1, V2_8, V3_0, V3_4, V3_5, V3_9};
-    use kafka_config::BrokerConfig;
+    use BrokerRelease::{Before2_1, V2_1, V2_8, V3_4, V3_5, V3_9};
     use metadata_core::id::{Position, TimestampMs};
     use metadata_core::image::{MetadataDelta, MetadataImage};
     use metadata_core::record::ConfigRecord;
 
     use super::*;
-    use crate::{BrokerFile, CheckOccasion, check, check_all};
+    use crate::{CheckOccasion, check};
 
     fn facts_with(release: BrokerRelease) -> ClusterFacts {
         let mut facts = ClusterFacts::default();
@@ -184,20 +155,6 @@ mod tests {
             facts.brokers.running = running.iter().copied().map(NodeId).collect();
             facts.brokers.protocols.extend(protocol.map(|version| (NodeId(1), version)));
             assert_eq!(!old_message_formats(&facts).is_empty(), is_named, "{running:?} {protocol:?}");
-        }
-    }
-
-    #[test]
-    fn a_quota_in_the_file_matters_only_if_the_release_obeys_it() {
-        for (release, is_named) in [(V2_8, true), (V3_0, false)] {
-            let mut facts = facts_with(release);
-            let config = BrokerConfig::parse("broker.id=1\nquota.producer.default=1000").unwrap();
-            facts.brokers.files.push(BrokerFile { name: "file".into(), config });
-            let remedy = check_all(&facts)
-                .into_iter()
-                .find(|finding| finding.code == Code::QuotaLapses)
-                .map(|finding| finding.remedy);
-            assert_eq!(remedy.is_some_and(|remedy| remedy.ends_with("producer_byte_rate=1000")), is_named, "{release}");
         }
     }
 }

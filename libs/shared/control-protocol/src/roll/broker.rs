@@ -74,6 +74,21 @@ impl RollPlace {
         matches!(self, Self::OnZooKeeper | Self::InKraftMode)
     }
 
+    /// Whether it is in `/brokers/ids`, and the log has it in ZooKeeper mode.
+    pub fn is_on_zookeeper(self) -> bool {
+        matches!(self, Self::OnZooKeeper | Self::FencedOnZooKeeper)
+    }
+
+    /// Whether stopping it could affect clients. A broker in ZooKeeper mode goes on answering them while it is fenced.
+    pub fn may_have_clients(self) -> bool {
+        self.is_serving() || self.is_on_zookeeper()
+    }
+
+    /// Whether it has a session, with ZooKeeper or with the controllers.
+    pub fn is_alive(self) -> bool {
+        self.may_have_clients() || self == Self::NotRegistered
+    }
+
     /// Whether it is still to be restarted.
     pub fn is_remaining(self) -> bool {
         matches!(self, Self::OnZooKeeper | Self::FencedOnZooKeeper | Self::Away | Self::Down)

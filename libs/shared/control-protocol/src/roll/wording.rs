@@ -17,7 +17,10 @@ impl RollObstacle {
             }
             Self::RestartUnseen(id) => vec![MessageCode::RestartUnseen.about(id)],
             Self::RegistrationRefused { broker, code, .. } => vec![code.about(broker)],
-            Self::StartBlocked(FindingSummary { code: code @ Code::GateClosed, .. }) => vec![code.name().to_owned()],
+            Self::StartBlocked(FindingSummary {
+                code: code @ (Code::GateClosed | Code::ConfigRenamed | Code::QuotaLapses),
+                ..
+            }) => vec![code.name().to_owned()],
             _ => Vec::new(),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use diagnostics::counted;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,13 @@ pub enum AwaitedEvidence {
     FirstQuery,
     /// An answer of the broker that was restarted last.
     BrokerAnswer(NodeId),
+    /// The turn of the topics and groups that have not been read often enough since the last restart.
+    Readings {
+        /// How many topics.
+        topics: usize,
+        /// How many groups.
+        groups: usize,
+    },
     /// The next use of topics and groups that are expected to be used soon.
     Usage {
         /// The topics.
@@ -45,6 +53,10 @@ impl fmt::Display for AwaitedEvidence {
             ),
             Self::FirstQuery => f.write_str("the controller has not yet read the offsets of topics and groups since the restart"),
             Self::BrokerAnswer(id) => write!(f, "broker {id} has not answered since its restart"),
+            Self::Readings { topics, groups } => {
+                let topics = counted(topics, "topic");
+                write!(f, "the controller has yet to read the offsets of {topics} and {}", counted(groups, "group"))
+            }
             Self::Usage { topics, groups } => {
                 let mut names: Vec<_> = topics.names.iter().map(|name| format!("topic {name}")).collect();
                 names.extend(groups.names.iter().map(|name| format!("group {name}")));
@@ -82,6 +94,10 @@ mod tests {
             (
                 Usage { topics: names(), groups: names() },
                 "the verdict waits for the clients of topic a, topic b, group a and 1 more",
+            ),
+            (
+                Readings { topics: 1, groups: 3000 },
+                "the controller has yet to read the offsets of 1 topic and 3000 groups",
             ),
             (TransactionEnd(names()), "the verdict waits for the end of transactions in a, b"),
             (

@@ -37,6 +37,21 @@ pub struct ClientCoverage {
     pub empty_groups: NameSample,
     /// The groups that were never seen to commit.
     pub idle_groups: NameSample,
+    /// The groups that have members and new messages, and have stopped committing.
+    #[serde(default)]
+    pub stalled_groups: NameSample,
+    /// The groups with members for which it is not known yet whether they have stalled. Each is in another list too.
+    #[serde(default)]
+    pub undecided_groups: NameSample,
+    /// The topics whose offsets were not read often enough to tell.
+    #[serde(default)]
+    pub unasked_topics: NameSample,
+    /// The groups whose offsets were not read often enough to tell.
+    #[serde(default)]
+    pub unasked_groups: NameSample,
+    /// The ids of the unfenced brokers that did not list their groups at the last poll.
+    #[serde(default)]
+    pub unasked_brokers: NameSample,
 }
 
 /// A count of things, with the names of the first 200.

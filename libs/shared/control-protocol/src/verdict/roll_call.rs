@@ -19,9 +19,21 @@ pub struct RollCall {
     /// At how many they could not be.
     #[serde(default)]
     pub brokers_uncounted: usize,
+    /// At how many brokers in KRaft mode the log could not be read back to their start.
+    #[serde(default)]
+    pub logs_unread: usize,
+    /// How many groups have stalled, in all of their partitions or in some.
+    #[serde(default)]
+    pub groups_stalled: usize,
+    /// The topics that were not written while the controllers have watched. They have no row.
+    #[serde(default)]
+    pub idle_topics: NameSample,
+    /// The groups whose offsets have not moved in that time. They have no row.
+    #[serde(default)]
+    pub idle_groups: NameSample,
 }
 
-/// The three things that can be known of a client.
+/// The four things that can be known of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClientAnswer {
@@ -30,6 +42,8 @@ pub enum ClientAnswer {
     /// It was seen neither to be served nor to be harmed. It may have ended, may run rarely, or may fail without a
     /// trace at the brokers.
     NotSeen,
+    /// We have not looked at it, or not often enough to tell.
+    NotAsked,
     /// It was refused, or will be.
     Harmed,
 }
@@ -40,6 +54,7 @@ impl ClientAnswer {
         match self {
             Self::Served => "served",
             Self::NotSeen => "not seen",
+            Self::NotAsked => "not asked",
             Self::Harmed => "HARMED",
         }
     }

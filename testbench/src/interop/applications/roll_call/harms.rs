@@ -253,7 +253,7 @@ async fn check_end(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     run.check("what was accepted does not keep `migrate` from ending", migrate.succeeded(), &migrate);
     let report = fs::read_to_string(run.folder.join("report.html")).unwrap_or_default();
     let is_kept = report.matches("\"roll_call\":").count() == 2 && report.contains(&name_login(NIGHTLY_JOB));
-    run.check("the report keeps the roll calls before `finalize` and after `finish`", is_kept, "report.html");
+    run.check("the report keeps the roll calls before `finalize` and after the hand-over", is_kept, "report.html");
     let roles = ["write('nightly', 50, count=10)"];
     let late =
         TrafficSpec { package: OLD_LIBRDKAFKA, address: "127.0.1.13", roles: &roles, ..CURRENT }.start(cluster).await?;

@@ -96,7 +96,6 @@ pub(in crate::interop::applications) async fn run(run: &ScenarioRun) -> Result<(
         ("served", "topic", "orders"),
         ("served", "group", "pod-2"),
         ("not_seen", "topic", "nightly"),
-        ("not_seen", "topic", "ledger"),
         ("not_seen", "partition", "devices-0"),
         ("not_seen", "group", "export"),
     ] {
@@ -107,8 +106,14 @@ pub(in crate::interop::applications) async fn run(run: &ScenarioRun) -> Result<(
             names.join(", "),
         );
     }
+    let idle = migrate.list_idle_topics();
+    run.check(
+        "the roll call counts the topic ledger as idle",
+        idle.iter().any(|name| name == "ledger"),
+        idle.join(", "),
+    );
     let migrate = cluster.attempt("migrate --yes").await?;
-    run.check("nor does one trouble the roll call after `finish`", migrate.succeeded(), &migrate);
+    run.check("nor does one trouble the roll calls after the hand-over", migrate.succeeded(), &migrate);
     let failures = count_failures() - early_failures;
     run.check(
         "the applications were indeed healthy",

@@ -40,7 +40,7 @@ async fn check_nothing_was_gained(site: &RolloutSite<'_>) -> Result<(), Failure>
     let search = format!(
         "cat {MARKER} 2>/dev/null || true
          [ \"$(stat -c %U:%a {ROOTS_FILE}) $(cat {ROOTS_FILE})\" = 'root:600 only for root' ] || echo '{ROOTS_FILE} was changed'
-         grep -rlF -e 'only for root' -e /opt/app-17 /etc /var/lib/kafka* --exclude only-for-root || true"
+         grep -rlF -e 'only for root' -e /opt/app-17 /etc /var/lib/{{kafka,zk2kraft}}* --exclude only-for-root || true"
     );
     let mut gains = Vec::new();
     for host in site.cluster.layout.hosts() {

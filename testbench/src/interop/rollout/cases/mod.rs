@@ -10,9 +10,11 @@ mod logins;
 mod losses;
 mod month_after;
 mod own_tool;
+mod second_net;
 mod secrets;
 mod services;
 mod two_operators;
+mod two_weeks;
 mod update;
 
 use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent, WithRole, WithScram};
@@ -79,6 +81,8 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("quiet-wire", WithScram, secrets::capture_logins),
         case!("own-tool", Usual, own_tool::go_back_and_on),
         case!("month-after", WithRole, month_after::follow_runbook),
+        case!("second-net", WithScram, second_net::go_back_to_kafka_3_9),
+        case!("two-weeks", two_weeks::LAYOUT, two_weeks::spend_weeks),
     ],
     sample: &["there-and-back"],
 };

@@ -81,6 +81,9 @@ pub(super) async fn break_old_launch(site: &RolloutSite<'_>) -> Result<(), Failu
         ),
     ] {
         broker.run(&damage).await?;
+        let status = site.attempt("status").await?;
+        let is_foreseen = !status.succeeded() && status.object()["rollback_would_work"] == false;
+        site.run.check(&format!("`status` says that a rollback would fail because of {what}"), is_foreseen, status);
         let output = site.attempt("rollback --yes").await?;
         let holds = is_named(&output) && broker.ask("pid").await? == before;
         site.run.check(&format!("`rollback` stops no broker, and names {what}"), holds, output);

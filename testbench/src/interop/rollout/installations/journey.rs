@@ -120,7 +120,7 @@ async fn start_old_release(site: &RolloutSite<'_>) -> Result<(), Failure> {
 async fn check_secret_is_kept(site: &RolloutSite<'_>) -> Result<(), Failure> {
     // Any user can ask systemd for a service's variables and commands.
     let search = format!(
-        "find /etc /opt /run /tmp /usr/local /var/{{lib/kafka*,log,tmp}} {FOLDER} -xdev -type d ! -perm -o+x -prune -o \
+        "find /etc /opt /run /tmp /usr/local /var/{{lib/kafka*,lib/zk2kraft*,log,tmp}} {FOLDER} -xdev -type d ! -perm -o+x -prune -o \
              -type f -perm -o+r -size -4M ! -name '*.jar' -exec grep -l {SECRET} {{}} + || true
          grep -ls {SECRET} {FOLDER}/{{plan.html,installation/README.md}} || true
          systemctl show '*kafka*' | grep -l --label 'systemctl show' {SECRET} || true"

@@ -76,10 +76,13 @@ impl AdminService {
         let check_allowed = |alteration: ConfigAlteration| match alteration.resource.resource_type {
             ConfigResourceType::Topic => {
                 let name = &alteration.resource.name;
-                let is_allowed = self.authorize(caller, AclAction::on_topic(Operation::AlterConfigs, name));
+                let is_allowed =
+                    self.authorize_request(caller, "AlterConfigs", AclAction::on_topic(Operation::AlterConfigs, name));
                 if is_allowed { Ok(alteration) } else { Err(topic_denied(Operation::AlterConfigs, name)) }
             }
-            _ if self.authorize(caller, AclAction::on_cluster(Operation::AlterConfigs)) => Ok(alteration),
+            _ if self.authorize_request(caller, "AlterConfigs", AclAction::on_cluster(Operation::AlterConfigs)) => {
+                Ok(alteration)
+            }
             _ => Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, "not allowed: AlterConfigs on the cluster")),
         };
         let wanted: Vec<Result<ConfigAlteration, ApiError>> =

@@ -48,6 +48,10 @@ use crate::write::{CommittedWrite, MetadataWriter, WriteRequest};
 /// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// The log target of the changes that clients were allowed to make. Unlike [`SECURITY_LOG`] its rate is not limited,
+/// because auditors rely on every line.
+const AUTHORIZER_LOG: &str = "authorizer";
+
 /// How clients' requests are answered: the settings of a Kafka controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminOptions {
@@ -139,6 +143,29 @@ impl AdminService {
             tracing::warn!(target: SECURITY_LOG, %principal, %address, ?operation, ?resource_type, name, "not allowed");
         }
         is_allowed
+    }
+
+    /// Like [`Self::authorize`], and an allowed change is logged too. `request` is the name of Kafka's request.
+    pub(super) fn authorize_request(&self, caller: &RequestCaller, request: &str, action: AclAction<'_>) -> bool {
+        let is_allowed = self.authorize(caller, action);
+        if is_allowed {
+            self.log_allowed(caller, request, action);
+        }
+        is_allowed
+    }
+
+    /// Logs an allowed change, which the brokers' authorizer no longer sees (`AclAuthorizer.logAuditMessage`). Reads and
+    /// the brokers' own requests are left out, because they come many times a second.
+    fn log_allowed(&self, caller: &RequestCaller, request: &str, action: AclAction<'_>) {
+        use Operation::{Alter, AlterConfigs, Create, CreateTokens, Delete};
+        let AclAction { operation, resource_type, name } = action;
+        let has_authorizer = self.options.authorizer.is_some() || self.options.named_users.has_custom_authorizer;
+        if has_authorizer && matches!(operation, Alter | AlterConfigs | Create | CreateTokens | Delete) {
+            let principal = &caller.principal;
+            let address = caller.address.ip();
+            let name = excerpt(name);
+            tracing::info!(target: AUTHORIZER_LOG, %principal, %address, request, ?operation, ?resource_type, name, "allowed");
+        }
     }
 
     /// Like [`Self::authorize`], but logs nothing. Use it where a denial does not make the request fail.

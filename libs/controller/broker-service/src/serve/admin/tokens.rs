@@ -39,7 +39,7 @@ impl AdminService {
             let name = owner.to_string();
             let action =
                 AclAction { operation: Operation::CreateTokens, resource_type: ResourceType::User, name: &name };
-            if !self.authorize(caller, action) {
+            if !self.authorize_request(caller, "CreateDelegationToken", action) {
                 return Err(KafkaError::DelegationTokenAuthorizationFailed);
             }
             // Older brokers can't read such a token (KIP-373), and refuse the request in the same way.

@@ -45,6 +45,9 @@ impl AdminService {
             may_create_any || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name))
         };
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(may_create);
+        for topic in &allowed {
+            self.log_allowed(caller, "CreateTopics", AclAction::on_topic(Operation::Create, &topic.name));
+        }
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
 
         let knows_throttling_error = version >= 6;
@@ -107,7 +110,7 @@ impl AdminService {
                 .with_error_message(message)
         };
         for topic in &request.topics {
-            if !self.authorize(caller, AclAction::on_topic(Operation::Alter, &topic.name)) {
+            if !self.authorize_request(caller, "CreatePartitions", AclAction::on_topic(Operation::Alter, &topic.name)) {
                 results.push(result(&topic.name, &Err(topic_denied(Operation::Alter, &topic.name))));
                 continue;
             }
@@ -148,6 +151,9 @@ impl AdminService {
         let is_allowed =
             |operation, name: &str| may_delete_any || self.authorize(caller, AclAction::on_topic(operation, name));
         let asked = TopicsToDelete::of(request, &image, is_allowed);
+        for name in asked.found.values() {
+            self.log_allowed(caller, "DeleteTopics", AclAction::on_topic(Operation::Delete, name));
+        }
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
         if !ids.is_empty() {
             // A broker forwards one request at a time, and the proof needs one too. It sends this one again.

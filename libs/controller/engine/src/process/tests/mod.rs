@@ -1,6 +1,7 @@
 //! Whole controllers through [`Controller::run`], on a ZooKeeper in memory or without one.
 
 mod lifetime;
+mod record;
 mod staying;
 
 use std::collections::BTreeMap;

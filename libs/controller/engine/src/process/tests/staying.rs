@@ -180,6 +180,8 @@ async fn three_controllers_begin_a_cluster_and_outlast_their_leader() {
         let leader = all.remove(all.iter().position(leads).unwrap());
         leader.change(&set_default(value)).await.unwrap();
         assert_fails_with(all[0].change(&set_default("1")).await, FailureCode::NotLeader);
+        assert_fails_with(all[0].read_record(Default::default()).await, FailureCode::NotLeader);
+        assert_fails_with(all[0].write_record("any", Vec::new()).await, FailureCode::NotLeader);
         wait_until(|| all[0].image().configs() == leader.image().configs()).await;
         leader.stop().await.unwrap();
     }

@@ -10,6 +10,7 @@ use kafka_wire::error::ChannelError;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint};
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::NAMED_MAX;
@@ -17,7 +18,7 @@ use crate::roll::BrokerRun;
 use crate::verdict::groups::GroupActivity;
 use crate::verdict::requests::{self, ListedOffsets, OffsetKind, PartitionsByTopic};
 use crate::verdict::topics::PartitionOffsets;
-use crate::verdict::watch::ClusterActivity;
+use crate::verdict::watch::{ClientWatch, ClusterActivity};
 
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
@@ -25,8 +26,12 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 const RETRIED_AFTER: Duration = Duration::from_secs(10);
 const RETRIED_AFTER_REFUSAL: Duration = Duration::from_secs(300);
 
-/// The most groups that are watched at one broker. Each takes a request.
-const GROUPS_MAX: usize = 100;
+/// How many groups are asked for in one round trip.
+const GROUPS_AT_ONCE: usize = 200;
+
+/// When a poll has asked for groups for this long, it leaves the rest to the next one. Otherwise a slow broker would never
+/// finish within `ANSWERED_WITHIN`.
+const GROUPS_ASKED_FOR: Duration = Duration::from_secs(3);
 
 /// A broker logs every denial, so a topic or a group that was denied is not requested again for this long.
 const DENIED_FOR: Duration = Duration::from_secs(3600);
@@ -46,7 +51,7 @@ impl DeniedNames {
         }
     }
 
-    pub(super) fn has_topic(&self, name: &str) -> bool {
+    fn has_topic(&self, name: &str) -> bool {
         self.topics.contains(name)
     }
 
@@ -74,29 +79,45 @@ pub(super) struct BrokerActivity {
 }
 
 impl BrokerActivity {
-    /// Takes the groups that a broker has `listed`, and asks it for the committed offsets of up to `GROUPS_MAX` of them.
+    /// Takes the groups that a broker has `listed`, and asks it for the committed offsets of those whose turn it is.
     async fn read_groups(
         &mut self,
         broker: &mut BrokerConnection,
         mut listed: Vec<ListedGroup>,
         denied: &DeniedNames,
-        active_groups: &BTreeSet<String>,
+        watch: &Mutex<ClientWatch>,
     ) -> Result<(), ChannelError> {
-        // Groups that were seen to commit come first, so that one whose members have died stays in the sample.
-        listed.sort_by_key(|group| (!active_groups.contains(&group.name), !group.has_members));
         let mut groups = BTreeMap::new();
-        let mut asked = 0;
-        for ListedGroup { name, has_members } in listed {
-            let mut committed = None;
-            if asked < GROUPS_MAX && !denied.groups.contains(&name) {
-                asked += 1;
-                let fetched = requests::fetch_offsets(broker, &name).await?;
-                if fetched == Err(ResponseError::GroupAuthorizationFailed.code()) {
-                    self.denied_groups.push(name.clone());
+        for ListedGroup { name, has_members } in &listed {
+            // An earlier denial stands for the answer.
+            let is_asked = denied.groups.contains(name);
+            let is_in_kraft_mode = self.is_in_kraft_mode;
+            groups.insert(
+                name.clone(),
+                GroupActivity { is_asked, committed: None, has_members: *has_members, is_in_kraft_mode },
+            );
+        }
+        listed.retain(|group| !denied.groups.contains(&group.name));
+        let chosen = watch.lock().choose_groups(&listed);
+
+        let can_batch = self.is_in_kraft_mode || !chosen.is_empty() && requests::can_batch_groups(broker).await?;
+        let deadline = Instant::now() + GROUPS_ASKED_FOR;
+        for names in chosen.chunks(GROUPS_AT_ONCE) {
+            let mut fetched = requests::fetch_offsets(broker, names, can_batch).await?;
+            for name in names {
+                let Some(group) = groups.get_mut(*name) else { continue };
+                group.is_asked = true;
+                match fetched.remove(*name) {
+                    Some(Ok(committed)) => group.committed = Some(committed),
+                    Some(Err(code)) if code == ResponseError::GroupAuthorizationFailed.code() => {
+                        self.denied_groups.push((*name).to_owned());
+                    }
+                    _ => {}
                 }
-                committed = fetched.ok();
             }
-            groups.insert(name, GroupActivity { committed, has_members, is_in_kraft_mode: self.is_in_kraft_mode });
+            if Instant::now() >= deadline {
+                break;
+            }
         }
         self.groups = Some(groups);
         Ok(())
@@ -114,15 +135,10 @@ impl BrokerActivity {
         denied.topics.extend(self.high_watermarks.denied);
         denied.groups.extend(self.denied_groups);
 
-        if self.groups.is_none() {
-            seen.has_all_groups = false;
+        if let Some(groups) = self.groups {
+            seen.listed_by.insert(id);
+            seen.groups.extend(groups);
         }
-        let groups = self.groups.unwrap_or_default();
-        let beyond = format!("the groups beyond {GROUPS_MAX} for each broker");
-        if groups.len() > GROUPS_MAX && !seen.unseen.contains(&beyond) {
-            seen.unseen.push(beyond);
-        }
-        seen.groups.extend(groups);
 
         if self.is_loading {
             seen.loading.insert(id);
@@ -192,7 +208,7 @@ impl BrokerPoller {
         &mut self,
         mut partitions: PartitionsByTopic,
         denied: &DeniedNames,
-        active_groups: &BTreeSet<String>,
+        watch: &Mutex<ClientWatch>,
         is_verdict_due: bool,
     ) -> Option<BrokerActivity> {
         if self.failure.as_ref().is_some_and(PollFailure::is_backing_off) {
@@ -200,7 +216,7 @@ impl BrokerPoller {
         }
 
         partitions.retain(|name, _| !denied.has_topic(name));
-        match with_timeout(self.ask_for_activity(&partitions, denied, active_groups, is_verdict_due)).await {
+        match with_timeout(self.ask_for_activity(&partitions, denied, watch, is_verdict_due)).await {
             Ok(activity) => {
                 self.failure = None;
                 self.was_loading = activity.is_loading;
@@ -218,7 +234,7 @@ impl BrokerPoller {
         &mut self,
         partitions: &PartitionsByTopic,
         denied: &DeniedNames,
-        active_groups: &BTreeSet<String>,
+        watch: &Mutex<ClientWatch>,
         is_verdict_due: bool,
     ) -> Result<BrokerActivity, ChannelError> {
         let mut broker = match self.connection.take() {
@@ -234,7 +250,7 @@ impl BrokerPoller {
         };
         match list_groups(&mut broker).await? {
             Err(code) => activity.is_loading = code == ResponseError::CoordinatorLoadInProgress.code(),
-            Ok(listed) => activity.read_groups(&mut broker, listed, denied, active_groups).await?,
+            Ok(listed) => activity.read_groups(&mut broker, listed, denied, watch).await?,
         }
         if self.is_in_kraft_mode
             && (is_verdict_due || self.was_loading)

@@ -48,8 +48,8 @@ impl DerivedService {
         if self.monitoring.logs_allowed_operations {
             facts.changes.push("Kafka's controller will log allowed operations, as the brokers do".to_owned());
             facts.faults.push(MachineFault::LaunchChanges {
-                cause: "the brokers log allowed operations, but until the hand-over the controllers don't log those that they allow".to_owned(),
-                remedy: "if you need a record of each change of topics, configs and ACLs, have your administrators pause for the migration".to_owned(),
+                cause: "the brokers log allowed operations, but from the takeover on the controllers allow the changes of topics, configs and ACLs, and log them on their own machines".to_owned(),
+                remedy: "collect the controllers' logs too; see docs/guides/secured.md".to_owned(),
             });
         }
 

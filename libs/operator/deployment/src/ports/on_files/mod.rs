@@ -99,6 +99,10 @@ impl MachineProbe for LocalMachine<'_> {
     fn hand_over(&self) {
         run_shell(self.root, "cd data/3000; mkdir before-hand-over; mv raft before-hand-over");
     }
+
+    fn sicken_zookeeper(&self) {
+        fs::write(self.root.join("probe"), "fails\tz:2181\tgives no session\n").unwrap();
+    }
 }
 
 /// Who changes the machine in a test.

@@ -160,7 +160,19 @@ impl Rollout<'_> {
 
         self.replace_controllers(&replacement).await?;
         self.console.require_own_build()?;
-        self.save_setup(&survey.controllers.reachable()).await
+        self.save_setup(&survey.controllers.reachable()).await?;
+
+        // The last survey may be from before the end of the update.
+        if !replacement.at_once.is_empty() || !replacement.in_turn.is_empty() || survey.controllers.leader().is_none() {
+            self.survey_controllers().await;
+        }
+        let recorded = self.record_build().await;
+        // Before the takeover, this is what gives the controllers the record of earlier attempts.
+        if !has_migration {
+            return recorded;
+        }
+        self.warn_if_unshared(recorded);
+        Ok(())
     }
 
     /// The leader, and then the controllers that are in step with it. It is empty if no leader is elected within a while.
