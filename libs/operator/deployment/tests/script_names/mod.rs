@@ -26,11 +26,16 @@ struct NameUse {
 
 impl NameUse {
     fn agrees_with(&self, other: &Self) -> bool {
-        if self.name == COMPUTED {
+        if self.is_path() {
             // Such a name is a file's path. It says nothing, so at least the script must be a neighbour.
-            return other.name == COMPUTED && self.file.parent() == other.file.parent();
+            return other.is_path() && self.file.parent() == other.file.parent();
         }
         self.without_number() == other.without_number()
+    }
+
+    /// Whether the name is computed as a whole, or is that of a file in a computed folder.
+    fn is_path(&self) -> bool {
+        self.name.split('/').next() == Some(COMPUTED)
     }
 
     /// The same for `log-0` as for `log-*`.
