@@ -112,7 +112,8 @@ impl MigrationRecord {
     pub(super) fn read_history(&self, id: NodeId) -> BrokerHistory {
         let start_ms = self.find_history_start(id);
         let mut history = BrokerHistory::default();
-        let (tallies, hand_over) = (format!("tally/{id}/"), format!("hand-over/{id}"));
+        let tallies = format!("tally/{id}/");
+        let hand_over = format!("hand-over/{id}");
         for entry in self.list_below(&tallies).chain(self.list_below(&hand_over)) {
             match entry {
                 RecordEntry::Tally { process, follows_ms, tally, .. } if *follows_ms >= start_ms => {
