@@ -202,9 +202,7 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     check_timestamp_limit(&cluster, "Kafka 4 keeps the limit on timestamps").await;
     let report = fs::read_to_string(run.folder.join("report.html")).unwrap_or_default();
     let missing = Vec::from_iter(
-        ["kraft.version", "transaction.version", "--entity-type brokers --entity-default", "-stray"]
-            .into_iter()
-            .filter(|text| !report.contains(text)),
+        ["metadata.version", "What no longer counts", "-stray"].into_iter().filter(|text| !report.contains(text)),
     );
     run.check(
         "the report has the features, what no longer counts, and what remains",
