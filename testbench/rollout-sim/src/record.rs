@@ -95,6 +95,71 @@ fn the_client_that_forced_a_rollback_is_named_before_the_next_finalization() {
     });
 }
 
+fn accept_once(acceptances: &str) -> RolloutOptions {
+    let mut options = RolloutOptions::default();
+    options.restarts.accepted = acceptances.parse().unwrap();
+    options
+}
+
+async fn are_features_raised(world: &RefCell<SimWorld>) -> bool {
+    run(world, RolloutOptions::default(), async |rollout| rollout.survey().await.stage().is_none()).await
+}
+
+#[test]
+fn the_features_are_not_raised_while_a_broker_could_hide_a_refused_client() {
+    type Mishap = fn(&mut SimWorld);
+    let mishaps: [(Mishap, &str); 2] = [
+        (|world| _ = world.rotated_logs.insert(2), "LOG_UNREAD:2"),
+        (|world| _ = world.brokers_without_jmx.insert(2), "CLIENTS_UNKNOWN:2"),
+    ];
+    for (mishap, needed) in mishaps {
+        play(async |world| {
+            migrate(world, RolloutOptions::default(), StageName::CleanUp).await.unwrap();
+            mishap(&mut world.borrow_mut());
+            inquire(world, RolloutOptions::default()).await.unwrap();
+
+            let refusal = migrate(world, RolloutOptions::default(), StageName::Finish).await.unwrap_err();
+            assert!(refusal.has_code(needed), "{refusal:#}");
+            assert!(!are_features_raised(world).await);
+            migrate(world, accept_once(needed), StageName::Finish).await.unwrap();
+            assert!(are_features_raised(world).await);
+        });
+    }
+}
+
+#[test]
+fn a_gap_that_was_accepted_at_the_finalization_stays_accepted_for_that_broker_only() {
+    play(async |world| {
+        world.borrow_mut().rotated_logs.insert(2);
+        migrate(world, accept_once("LOG_UNREAD:*"), StageName::CleanUp).await.unwrap();
+
+        world.borrow_mut().rotated_logs.insert(3);
+        let refusal = migrate(world, RolloutOptions::default(), StageName::Finish).await.unwrap_err();
+        assert!(refusal.has_code("LOG_UNREAD:3"), "{refusal:#}");
+        migrate(world, accept_once("LOG_UNREAD:3"), StageName::Finish).await.unwrap();
+    });
+}
+
+#[test]
+fn the_features_are_not_raised_without_what_other_operators_have_read() {
+    play(async |world| {
+        migrate(world, RolloutOptions::default(), StageName::CleanUp).await.unwrap();
+        refuse_job(world);
+        assert!(inquire(world, RolloutOptions::default()).await.unwrap_err().has_code(REFUSAL));
+        world.borrow_mut().logged_refusals.clear();
+
+        let copies = world.borrow().record_copies.clone();
+        for copy in world.borrow_mut().record_copies.values_mut() {
+            copy.json.truncate(10);
+        }
+        migrate(world, RolloutOptions::default(), StageName::Finish).await.unwrap_err();
+        assert!(!are_features_raised(world).await);
+
+        world.borrow_mut().record_copies = copies;
+        assert!(migrate(world, RolloutOptions::default(), StageName::Finish).await.unwrap_err().has_code(REFUSAL));
+    });
+}
+
 #[test]
 fn two_operators_who_change_the_same_entries_at_once_lose_nothing() {
     play(async |world| {

@@ -108,9 +108,7 @@ impl Rollout<'_> {
             return Ok(());
         }
         self.record_clients_before_rollback(survey).await;
-        let record = self.copy_record();
-        let last_step =
-            record.list_events().into_iter().map(|event| event.step).rfind(|step| *step != MigrationStep::Build);
+        let last_step = self.find_last_event(|step| step != MigrationStep::Build).map(|event| event.step);
         if survey.controllers.is_in_charge() && last_step != Some(MigrationStep::Rollback) {
             self.note_step(MigrationStep::Rollback, None);
         } else if last_step.is_none() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
-use diagnostics::{Acceptance, AdvisedAct, Code, Failure};
+use diagnostics::{Acceptance, AdvisedAct, Code, Failure, MissingFact};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use rollout::port::{
@@ -99,8 +99,12 @@ impl BrokerServers for SimPorts<'_> {
         self.call("read_clients", |world| {
             let process =
                 world.reach_broker(id.0)?.process.map(|process| process.number.to_string()).unwrap_or_default();
-            let log = RefusalLog { reaches_start: true, refusals: world.logged_refusals.clone() };
-            Ok(ClientReading { process, counters: Ok(ClientCounters::default()), log: Ok(log) })
+            let reaches_start = !world.rotated_logs.contains(&id.0);
+            let log = RefusalLog { reaches_start, refusals: world.logged_refusals.clone() };
+            let has_jmx = !world.brokers_without_jmx.contains(&id.0);
+            let counters =
+                if has_jmx { Ok(ClientCounters::default()) } else { Err(MissingFact::new("it offers no JMX")) };
+            Ok(ClientReading { process, counters, log: Ok(log) })
         })
         .await
     }

@@ -58,6 +58,9 @@ pub(crate) struct SimWorld {
     pub(crate) record_copies: BTreeMap<i32, RecordCopy>,
     /// What the log of every broker shows.
     pub(crate) logged_refusals: BTreeMap<String, Vec<(RefusedClient, u64)>>,
+    /// The brokers whose log no longer has their start.
+    pub(crate) rotated_logs: BTreeSet<i32>,
+    pub(crate) brokers_without_jmx: BTreeSet<i32>,
     pub(crate) random: fastrand::Rng,
     /// Whether an operator has accepted `REPLICA_OUT_OF_SYNC`.
     pub(crate) accepts_pauses: bool,
@@ -93,6 +96,8 @@ impl SimWorld {
             quorum: SimQuorum::new(),
             record_copies: BTreeMap::new(),
             logged_refusals: BTreeMap::new(),
+            rotated_logs: BTreeSet::new(),
+            brokers_without_jmx: BTreeSet::new(),
             random: fastrand::Rng::with_seed(seed),
             accepts_pauses: false,
             has_busy_colleague: false,

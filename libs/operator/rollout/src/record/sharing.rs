@@ -92,6 +92,10 @@ impl Rollout<'_> {
         self.record.copy.borrow().clone()
     }
 
+    pub(crate) fn find_last_event(&self, is_wanted: impl Fn(MigrationStep) -> bool) -> Option<RecordedEvent> {
+        self.record.copy.borrow().list_events().into_iter().rfind(|event| is_wanted(event.step)).cloned()
+    }
+
     /// Stores an answer for the controllers' metrics; `None` keeps the earlier one. A failure is printed as a warning.
     pub async fn publish_watch(&self, clients_harmed: Option<bool>, rollback_would_work: Option<bool>) {
         let at_ms = self.console.read_clock().0;
@@ -124,8 +128,7 @@ impl Rollout<'_> {
     /// As [`Self::share_record`].
     pub(crate) async fn record_build(&self) -> Result<(), Failure> {
         self.fetch_record().await?;
-        let record = self.copy_record();
-        let last = record.list_events().into_iter().rfind(|event| event.step == MigrationStep::Build);
+        let last = self.find_last_event(|step| step == MigrationStep::Build);
         if last.is_none_or(|event| event.build != *ProgramBuild::own()) {
             self.note_step(MigrationStep::Build, None);
         }

@@ -10,7 +10,6 @@ use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::port::FeatureState;
 use crate::port::timed::WORK;
 use crate::survey::SurveyedMachine;
-use crate::wording::advise_way_back;
 use crate::{ClusterSurvey, Rollout};
 
 const CLOSES_WAY_BACK: [&str; 2] = [
@@ -98,14 +97,12 @@ impl Rollout<'_> {
         }
     }
 
-    /// Shows the roll call, and fails if it has harm that is not accepted.
     async fn check_clients_before_raising(
         &self,
         survey: &ClusterSurvey,
         features: FeatureState,
     ) -> Result<(), Failure> {
-        let roll_call = self.take_roll_call_after_finalization(survey).await;
-        self.refuse_harm_after_finalization(&roll_call)
-            .map_err(|failure| advise_way_back(failure, Some(features)).why("so Kafka's features were not raised"))
+        let checked = self.show_roll_call_before_raising(survey, features).await;
+        checked.map_err(|failure| failure.why("so Kafka's features were not raised"))
     }
 }

@@ -27,7 +27,7 @@ mod wording;
 use std::time::Duration;
 
 use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport};
-use control_protocol::verdict::{ClientAnswer, RollCall};
+use control_protocol::verdict::{ClientAnswer, RollCall, RowSubject};
 use diagnostics::{AcceptedFindings, Failure, format_duration};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -43,7 +43,8 @@ pub(crate) use self::tally::{ClientTally, HandOverErrors};
 use self::wording::{RollbackOption, format_row, refuse_unaccepted};
 use crate::context::for_each_broker;
 use crate::port::timed::WORK;
-use crate::port::{ClientCounters, ClientReading};
+use crate::port::{ClientCounters, ClientReading, FeatureState};
+use crate::wording::advise_way_back;
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 /// How many names a row shows: in the verdict after a restart, and in a full roll call.
@@ -68,7 +69,7 @@ impl Rollout<'_> {
         if survey.controllers.is_finalized() {
             let roll_call = self.take_roll_call_after_finalization(survey).await;
             let judged = self.refuse_harm_after_finalization(&roll_call);
-            return judged.map_err(|failure| crate::wording::advise_way_back(failure, survey.features()));
+            return judged.map_err(|failure| advise_way_back(failure, survey.features()));
         }
         let Some(report) = survey.roll() else { return Ok(()) };
         if !has_anything_to_judge(report) {
@@ -112,20 +113,46 @@ impl Rollout<'_> {
         let question = RollQuestion { accepted: self.list_accepted_for_queries(), ..RollQuestion::default() };
         let report = self.await_complete_round(&question).await?;
         let controllers = self.survey_controllers().await;
-        // Any other roll call goes on without what other operators have seen, and says so.
-        self.share_record().await?;
-        self.fetch_record().await?;
-        Ok(self.take_roll_call(RollCallOccasion::Finalization, &report, &controllers).await)
+        let evidence = self.begin_complete_evidence(Some(&controllers)).await?;
+        Ok(self.complete_roll_call(RollCallOccasion::Finalization, &report, evidence).await)
     }
 
-    /// Shows what has changed since the last roll call before the finalization. Harm that was accepted then stays
-    /// accepted. A client that was only believed to be corrected is a fault if it is refused now.
+    /// Shows what has changed since the last roll call before the finalization.
     pub(crate) async fn take_roll_call_after_finalization(&self, survey: &ClusterSurvey) -> RollCall {
-        let mut evidence = self.begin_evidence(None).await;
+        let evidence = self.begin_evidence(None).await;
+        self.show_later_roll_call(RollCallOccasion::Inquiry, survey, evidence).await
+    }
+
+    /// Shows the roll call before Kafka's features are raised.
+    ///
+    /// # Errors
+    /// The record can't be read. Blocked: clients are harmed, or refusals could not be counted, and that is not accepted.
+    pub(crate) async fn show_roll_call_before_raising(
+        &self,
+        survey: &ClusterSurvey,
+        features: FeatureState,
+    ) -> Result<(), Failure> {
+        let evidence = self.begin_complete_evidence(None).await?;
+        let roll_call = self.show_later_roll_call(RollCallOccasion::Raising, survey, evidence).await;
+        let judged = self.refuse_harm_after_finalization(&roll_call);
+        judged.map_err(|failure| advise_way_back(failure, Some(features)))
+    }
+
+    /// Harm and unread brokers that were accepted at the finalization stay accepted. A client that was only believed to be
+    /// corrected is a fault if it is refused now.
+    async fn show_later_roll_call(
+        &self,
+        occasion: RollCallOccasion,
+        survey: &ClusterSurvey,
+        mut evidence: ClientEvidence,
+    ) -> RollCall {
         let earlier = self.load_roll_call(KeptRollCall::BeforeFinalize).unwrap_or_default();
-        let harm = earlier.rows.into_iter().filter(|row| row.answer == ClientAnswer::Harmed);
         let mut accepted = self.list_accepted_about_clients();
-        accepted.extend(harm.flat_map(|row| row.accept));
+        for row in earlier.rows {
+            if row.answer == ClientAnswer::Harmed || row.subject == RowSubject::Broker {
+                accepted.extend(row.accept);
+            }
+        }
 
         evidence.phase = if self.load_roll_call(KeptRollCall::AfterFinish).is_some() {
             HandOverPhase::After
@@ -134,8 +161,8 @@ impl Rollout<'_> {
         } else {
             HandOverPhase::Before
         };
-        let evidence = self.add_brokers(RollCallOccasion::Inquiry, survey.brokers.keys().copied(), evidence).await;
-        let roll_call = self.conclude_roll_call(&evidence, RollCallOccasion::Inquiry, &accepted).await;
+        let evidence = self.add_brokers(occasion, survey.brokers.keys().copied(), evidence).await;
+        let roll_call = self.conclude_roll_call(&evidence, occasion, &accepted).await;
         self.show_roll_call(&roll_call);
         roll_call
     }
@@ -218,6 +245,15 @@ impl Rollout<'_> {
         controllers: &ControllerSurvey,
     ) -> RollCall {
         let evidence = self.begin_evidence(Some(controllers)).await;
+        self.complete_roll_call(occasion, report, evidence).await
+    }
+
+    async fn complete_roll_call(
+        &self,
+        occasion: RollCallOccasion,
+        report: &RollReport,
+        evidence: ClientEvidence,
+    ) -> RollCall {
         let evidence = ClientEvidence { verdict: Some(report.clients.clone()), ..evidence };
         let evidence = self.add_brokers(occasion, report.list(RollPlace::is_migrated).into_iter(), evidence).await;
         // The operator who closes the door answers for each risk, and a colleague's file may be out of date.
@@ -241,10 +277,22 @@ impl Rollout<'_> {
         }
     }
 
-    /// What the record knows, after it has got the present counts of these controllers.
+    /// Goes on without what other operators have seen if it must, and says so.
     async fn begin_evidence(&self, controllers: Option<&ControllerSurvey>) -> ClientEvidence {
         let record_gap = self.fetch_record().await.err().map(|failure| failure.what().to_owned());
-        let mut evidence = ClientEvidence { record_gap, ..ClientEvidence::default() };
+        ClientEvidence { record_gap, ..self.recall_evidence(controllers) }
+    }
+
+    /// For a step that closes a way back. Sharing fails if the folder's copy is damaged, which fetching does not.
+    async fn begin_complete_evidence(&self, controllers: Option<&ControllerSurvey>) -> Result<ClientEvidence, Failure> {
+        self.fetch_record().await?;
+        self.share_record().await?;
+        Ok(self.recall_evidence(controllers))
+    }
+
+    /// What the record knows, after it has got the present counts of these controllers.
+    fn recall_evidence(&self, controllers: Option<&ControllerSurvey>) -> ClientEvidence {
+        let mut evidence = ClientEvidence::default();
         if let Some(controllers) = controllers {
             evidence.add_controllers(controllers);
         }

@@ -31,11 +31,20 @@ const UNKNOWN_CLIENT: &str = "a client whose address is not known";
 pub(super) enum RollCallOccasion {
     /// This broker has just been restarted.
     Restart(NodeId),
-    /// The operator asks, or the migration ends.
+    /// The operator asks, or zk2kraft is removed.
     Inquiry,
     /// The finalization is next. The operator must now accept whatever could hide a harmed client, and any requests
     /// that Kafka 4 will refuse.
     Finalization,
+    /// Kafka's features are raised next. The operator must now accept each broker whose refusals can't be read.
+    Raising,
+}
+
+impl RollCallOccasion {
+    /// Whether a way back closes next.
+    fn closes_door(self) -> bool {
+        matches!(self, Self::Finalization | Self::Raising)
+    }
 }
 
 /// What is known of one broker in KRaft mode.
@@ -382,7 +391,7 @@ impl ClientEvidence {
         for (code, gaps) in [(Code::ClientsUnknown, uncounted), (Code::LogUnread, unlogged)] {
             for (detail, ids) in gaps {
                 let mut row = make_row(detail, &ids);
-                if occasion == RollCallOccasion::Finalization {
+                if occasion.closes_door() {
                     row.accept = ids.iter().map(|id| Acceptance::new(code, id)).collect();
                 }
                 rows.push(row);
