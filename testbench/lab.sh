@@ -49,7 +49,7 @@ add_packages() {
         --no-install-recommends --option Dpkg::Options::=--force-unsafe-io "$@"
 }
 
-# Downloads the system that all machines share. CI calls this early, so another call may still be at work.
+# Downloads the system that all machines share. `.ci/run --all` calls this early, so another call may still be at work.
 bootstrap() (
     ((EUID == 0)) || give_up "the machines need root"
     for program in debootstrap systemd-nspawn ip ssh pgrep; do

@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
         with:
@@ -30,7 +30,7 @@ jobs:
       - name: Install Debian's keys
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
       - name: Run the checks
-        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_25_X64" .ci/run
+        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_25_X64" .ci/run --all
       - name: Keep the logs
         if: ${{ !success() }}
         uses: actions/upload-artifact@v4

@@ -2,7 +2,7 @@
 //!
 //! Each package with a program has a `tests/scenarios.rs` that fills a [`TrialList`]. A test runs the program as a
 //! person would, in a process of its own, and has one of the [`judges`] read its JSON object. All of these tests take
-//! long, so they are marked as ignored: CI runs those whose names begin with `quick::`, `cargo xtask explore` those that
+//! long, so they are marked as ignored: `cargo xtask ci` runs those whose names begin with `quick::`, `cargo xtask explore` those that
 //! begin with `explore::`, and `cargo xtask prove` the others.
 //!
 //! [`ResultsPage`] keeps what `prove` has found, and [`ChangeRules`] says which scenarios a change calls for.

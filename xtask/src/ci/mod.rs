@@ -36,7 +36,7 @@ struct StageRow {
 /// # Errors
 /// A stage needs the tests, but they can't be built, or the results of `cargo xtask test` don't fit.
 pub(crate) async fn run(stages: &[CiStage], only_essential: bool, after_test: bool) -> anyhow::Result<TaskOutcome> {
-    let initial_state = InitialState::prepare(stages, after_test).await?;
+    let initial_state = InitialState::prepare(stages, only_essential, after_test).await?;
     let run_started = Instant::now();
 
     let run_one = async |stage: CiStage| {

@@ -83,10 +83,9 @@ impl CiStage {
         }
     }
 
-    /// Whether `.ci/run` has it. Half an hour on two cores is 60 minutes of CPU time, and building and running the
-    /// tests take over 40. The rest goes to the operator's commands.
+    /// Whether `.ci/run` has it. Building and running the tests take all of its half an hour on two cores.
     pub(super) fn is_essential(self) -> bool {
-        !matches!(self, Self::Features | Self::Docs)
+        !matches!(self, Self::Features | Self::Docs | Self::Interface | Self::Rollout)
     }
 
     fn needs_the_tests(self) -> bool {
@@ -109,13 +108,17 @@ pub(super) struct InitialState {
 }
 
 impl InitialState {
-    /// Builds what these stages need. `after_test` takes over the results of the last `cargo xtask test`.
-    pub(super) async fn prepare(stages: &[CiStage], after_test: bool) -> anyhow::Result<Self> {
+    /// Builds what these stages need. `only_essential` leaves out the slowest tests, and `after_test` takes over the results of
+    /// the last `cargo xtask test`.
+    pub(super) async fn prepare(stages: &[CiStage], only_essential: bool, after_test: bool) -> anyhow::Result<Self> {
         let suite = if stages.iter().any(|stage| stage.needs_the_tests()) {
             let options = SuiteOptions { scope: SuiteScope::Workspace, filter: None, frozen_tree: true };
             let mut suite = TestSuite::build(options).await?;
             if after_test {
                 suite.adopt_finished_run()?;
+            }
+            if only_essential {
+                suite.leave_out_slowest().await?;
             }
             Some(suite)
         } else {
@@ -174,7 +177,7 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
     }
 }
 
-/// On such a machine `.ci/run` installs what containers need, so the tests with containers must not be skipped.
+/// On such a machine `.ci/run --all` installs what containers need, so the tests with containers must not be skipped.
 fn is_root_on_debian() -> bool {
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0);
     is_root && Path::new("/etc/debian_version").exists()

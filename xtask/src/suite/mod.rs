@@ -9,8 +9,8 @@
 //! - [`duties`]: the same for docs/evidence/duties.md.
 //!
 //! No test is skipped silently: a test that did not end counts as failed, and so does one with an `ignore` attribute.
-//! Only three kinds may be skipped, with a reason: cases of a contract suite that the store does not support, tests
-//! that need something the machine does not allow, and the long scenarios.
+//! Only four kinds may be skipped, with a reason: cases of a contract suite that the store does not support, tests
+//! that need something the machine does not allow, the long scenarios, and the tests that `.ci/run` has no time for.
 
 mod duties;
 mod finished_run;

@@ -88,9 +88,13 @@ fn check_promises(text: &str, ran: &[TestEntry]) -> Vec<TestEntry> {
 pub(super) fn check_proof(id: &str, proof: &PromiseProof, results: &BTreeMap<String, &TestResult>) -> TestResult {
     match proof {
         PromiseProof::Shown { tests, runs } => {
-            let wrong: Vec<String> = tests.iter().filter_map(|test| find_test_fault(id, test, results)).collect();
+            let is_left_out = |test: &&String| results.get(*test) == Some(&&TestResult::left_to_whole_ci());
+            let (left_out, others): (Vec<_>, Vec<_>) = tests.iter().partition(is_left_out);
+            let wrong: Vec<String> = others.iter().filter_map(|test| find_test_fault(id, test, results)).collect();
             if !wrong.is_empty() {
                 TestResult::Failed(wrong.join("\n"))
+            } else if !left_out.is_empty() {
+                TestResult::left_to_whole_ci()
             } else if tests.is_empty() {
                 TestResult::Skipped(format!("shown by `cargo xtask prove`: {}", runs.join(", ")))
             } else {
@@ -287,6 +291,15 @@ mod tests {
             assert!(failed.iter().all(|(id, why)| why == &format!("{id} names {PROOF}, {reason}")), "{failed:?}");
         }
         assert!(failed(&text, &[]).iter().all(|(_, why)| why.contains("as no test does")));
+    }
+
+    #[test]
+    fn a_row_whose_test_is_left_to_the_whole_ci_neither_passes_nor_hides_a_missing_test() {
+        let ran = ran(TestResult::left_to_whole_ci());
+        let with_missing = format!("| G7 | It holds. | `{PROOF}`, `a::b::gone` |");
+        let text = document(|id, line| Some(if id == "G7" { with_missing.clone() } else { line }));
+        assert!(check_promises(&text, &ran).iter().all(|row| row.result != TestResult::Passed));
+        assert_matches!(failed(&text, &ran).as_slice(), [(id, why)] if id == "G7" && why.contains("a::b::gone"));
     }
 
     #[test]

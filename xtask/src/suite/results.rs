@@ -17,6 +17,13 @@ pub(crate) enum TestResult {
     Skipped(String),
 }
 
+impl TestResult {
+    /// The result of a test that `cargo xtask ci --essential` leaves out.
+    pub(super) fn left_to_whole_ci() -> Self {
+        Self::Skipped("CI has no time for them, but `cargo xtask ci tests` has".to_owned())
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TestEntry {
     /// The crate that it belongs to.

@@ -12,7 +12,7 @@ use tokio::sync::{OnceCell, Semaphore};
 
 use super::finished_run::FinishedRun;
 use super::program::{SCENARIOS, run_program};
-use super::results::{SuiteReport, TestEntry};
+use super::results::{SuiteReport, TestEntry, TestResult};
 use super::{duties, promises};
 use crate::cargo::{TestBinary, built_program, cargo, command, parse_test_binary, target_folder};
 use crate::outcome::note;
@@ -100,6 +100,25 @@ impl TestSuite {
         self.programs.retain(|program| !finished.programs.contains(&program.file));
         self.doc_results = OnceCell::from(Vec::new());
         self.earlier_results = finished.tests;
+        Ok(())
+    }
+
+    /// Reports the tests of the slowest programs as not run. They are listed, so that a page can't name one that is gone.
+    ///
+    /// # Errors
+    /// One of those programs can't be run.
+    pub(crate) async fn leave_out_slowest(&mut self) -> anyhow::Result<()> {
+        for program in Vec::from_iter(self.programs.extract_if(.., |program| is_left_to_whole_ci(program))) {
+            let listed = read_output(self.command(&program, &["--list"])).await?;
+            for name in listed.lines().filter_map(|line| line.strip_suffix(": test")) {
+                self.earlier_results.push(TestEntry {
+                    package: program.package.clone(),
+                    binary: program.name.clone(),
+                    name: name.to_owned(),
+                    result: TestResult::left_to_whole_ci(),
+                });
+            }
+        }
         Ok(())
     }
 
@@ -237,6 +256,12 @@ fn list_shares(program: &TestBinary) -> &'static [ProgramShare] {
 /// Whether the program takes minutes.
 fn is_long(program: &TestBinary) -> bool {
     matches!((program.package.as_str(), program.name.as_str()), ("deployment", "lib") | ("testbench", "integration"))
+}
+
+/// Together these take as long as all tests of the product.
+fn is_left_to_whole_ci(program: &TestBinary) -> bool {
+    let name = (program.package.as_str(), program.name.as_str());
+    matches!(name, ("testbench", "integration") | ("sim", "bin") | ("rollout-sim", "histories"))
 }
 
 fn cargo_test(options: &SuiteOptions) -> Command {

@@ -11,7 +11,7 @@ pub(crate) struct CiArgs {
     #[arg(value_enum)]
     stages: Vec<CiStage>,
 
-    /// Leave out features and docs, as `.ci/run` does
+    /// Leave out features, docs, interface, rollout and the slowest tests of the test bench, as `.ci/run` does
     #[arg(long)]
     essential: bool,
 
