@@ -5,6 +5,7 @@ mod padded_values;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use data_directory::data_dir::DataDir;
 use data_directory::hand_over::{KAFKA_PROPERTIES, check_left_behind};
@@ -17,6 +18,7 @@ use metadata_core::record::{ConfigRecord, VersionedRecord, ZkMigrationState, ZkM
 use metadata_core::store::TransactionPart;
 use store_kraft::{KraftLog, KraftLogOptions};
 use testbed::kafka::{KafkaInstallation, KafkaServer, Properties, ServerSpec, TestedRelease};
+use tokio::time::{Instant, sleep};
 
 const IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
 const LEFT_BEHIND: NodeId = IDS[2];
@@ -24,6 +26,7 @@ const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 /// The credentials with which they authenticate to each other.
 const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
                      password=\"hunter2\" user_controller=\"hunter2\";";
+const NO_LEADER: &str = "none of Kafka's controllers leads";
 const PARTITION: &str = "__cluster_metadata-0";
 
 /// Continues the log in this directory, or creates one in the middle of a migration.
@@ -71,6 +74,19 @@ async fn may_join(dir: &Path, file: &Properties) -> Result<(), Failure> {
     check_left_behind(&DataDir::read(dir).unwrap().unwrap()).await
 }
 
+/// On a busy machine Kafka's controllers lose their leader now and then, and the refusal advises running the command again.
+async fn may_join_under_leader(dir: &Path, file: &Properties) -> Result<(), Failure> {
+    let deadline = Instant::now() + Duration::from_mins(2);
+    loop {
+        match may_join(dir, file).await {
+            Err(refusal) if refusal.to_string().contains(NO_LEADER) && Instant::now() < deadline => {
+                sleep(Duration::from_millis(500)).await;
+            }
+            answer => return answer,
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_controller_that_was_left_behind_joins_kafkas_own_once_they_have_all_of_its_log() {
     for release in [TestedRelease::V3_9, TestedRelease::V4] {
@@ -112,7 +128,7 @@ async fn it_joins_those_of(release: TestedRelease) {
     };
     let its_own = file(LEFT_BEHIND, ports[2], &behind);
     let early = may_join(&behind, &its_own).await.unwrap_err();
-    assert!(early.to_string().contains("none of Kafka's controllers leads"), "{early}");
+    assert!(early.to_string().contains(NO_LEADER), "{early}");
 
     let mut servers = Vec::new();
     for (number, dir) in [&first, &second].into_iter().enumerate() {
@@ -125,9 +141,9 @@ async fn it_joins_those_of(release: TestedRelease) {
     for server in &mut servers {
         server.wait_until_started().await.unwrap();
     }
-    may_join(&behind, &its_own).await.unwrap();
+    may_join_under_leader(&behind, &its_own).await.unwrap();
     for (dir, part) in [(&ahead, "lacks records that are in this directory"), (&stranger, "leads another cluster")] {
-        let refused = may_join(dir, &its_own).await.unwrap_err();
+        let refused = may_join_under_leader(dir, &its_own).await.unwrap_err();
         assert!(refused.to_string().contains(part), "{refused}");
     }
 }
