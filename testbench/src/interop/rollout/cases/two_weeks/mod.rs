@@ -206,7 +206,7 @@ async fn add_broker(team: &Team<'_>) -> Result<(), Failure> {
     site.cluster.machines.start_broker(4, site.cluster.old_release).await?;
     // While it starts, two operators who ask one after the other don't see the same cluster.
     let has_joined = async || {
-        site.cluster.client.read_metadata(4).await.is_ok_and(|seen| seen.brokers.contains_key(&4))
+        site.cluster.client.read_metadata(2).await.is_ok_and(|seen| seen.brokers.contains_key(&4))
             && team.attempt(FIRST, "status").await.is_ok_and(|status| status.object()[ROLLBACK_WOULD_WORK] == true)
     };
     wait_until("broker 4 has joined", has_joined).await?;
