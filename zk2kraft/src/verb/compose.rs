@@ -31,7 +31,7 @@ pub struct ComposeArgs {
     /// After the start: compare settings, topics, ACLs and end offsets with those from before the stop
     #[arg(long, conflicts_with_all = ["services", "image", "dry_run", "undo"])]
     verify: bool,
-    /// Put the volumes back as they were, unless Kafka has started in KRaft mode
+    /// Put the compose files and the volumes back as they were, unless Kafka has started in KRaft mode
     #[arg(long, conflicts_with_all = ["services", "image", "dry_run"])]
     undo: bool,
 }
@@ -48,11 +48,11 @@ pub(crate) async fn run(args: ComposeArgs, shell: &Shell) -> VerbResult {
     }
     if args.undo {
         let conversion = SavedConversion::require()?;
-        let compose = conversion.project.render_command();
+        let start = conversion.project.render_start();
         conversion.undo().await?;
         return Ok(VerbOutcome::done()
-            .add_line("the volumes are as they were")
-            .add_line(format!("next: {compose} up --detach")));
+            .add_line("the compose files and the volumes are as they were")
+            .add_line(format!("next: {start}")));
     }
     convert(args, shell).await
 }
@@ -79,15 +79,15 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
             .field("dry_run", true));
     }
     if !yes {
-        let question = "Type yes to stop the brokers, and to convert their volumes:";
+        let question = "Type yes to stop the brokers, to convert their volumes, and to change their services:";
         interrupt.run_unless_requested(confirm(question, "no broker was stopped", shell)).await?;
     }
 
-    let override_file = conversion.project.override_file();
-    let start = format!("{} up --detach", conversion.project.with_override().render_command());
+    let files = conversion.name_files();
+    let start = conversion.start.clone();
     conversion.convert(&print).await?;
     Ok(VerbOutcome::done()
-        .add_line(format!("converted the volumes, and wrote {override_file}; keep it, and the folder {FOLDER}"))
+        .add_line(format!("converted the volumes, and changed {files}; keep the folder {FOLDER}"))
         .add_line(format!(
             "next: {start}; then zk2kraft compose --verify. Until the nodes have started, `zk2kraft compose --undo` reverts the conversion"
         ))

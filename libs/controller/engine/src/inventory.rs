@@ -32,19 +32,6 @@ const LATEST_TIMESTAMP: i64 = -1;
 /// `ListOffsetsRequest.CONSUMER_REPLICA_ID`, which marks the sender as a client.
 const CONSUMER_REPLICA_ID: i32 = -1;
 
-/// Settings whose names contain one of these are not compared, because KRaft mode or another container image needs a
-/// different value. A missing authorizer is still noticed, when the ACLs are compared.
-const EXPECTED_TO_CHANGE: [&str; 8] = [
-    "listeners",
-    "protocol.map",
-    "authorizer.class.name",
-    "metric.reporters",
-    ".location",
-    "broker.id",
-    "node.id",
-    "log.segment.bytes",
-];
-
 /// A topic's name and partitions, from a metadata response.
 type NamedTopic = (TopicName, Vec<MetadataResponsePartition>);
 
@@ -196,8 +183,8 @@ impl ClusterInventory {
     }
 
     /// Describes what is missing or different in the later inventory `now`. A config that the new release does not know
-    /// is ignored.
-    pub fn list_differences(&self, now: &Self) -> Vec<String> {
+    /// is ignored, and so are the keys that were `changed` on purpose, by the broker's id.
+    pub fn list_differences(&self, now: &Self, changed: &BTreeMap<i32, BTreeSet<String>>) -> Vec<String> {
         let mut differences = Vec::new();
         for (name, (replicas, end)) in &self.partitions {
             let Some((new_replicas, new_end)) = now.partitions.get(name) else {
@@ -219,10 +206,11 @@ impl ClusterInventory {
 
         for (owner, configs) in &self.configs {
             let Some(new_configs) = now.configs.get(owner) else { continue };
+            let changed_here = changed.iter().find(|(id, _)| *owner == format!("broker {id}"));
             for (key, old) in configs {
                 let Some(old) = old else { continue };
                 let Some(new) = new_configs.get(key) else { continue };
-                let is_expected_to_change = EXPECTED_TO_CHANGE.iter().any(|part| key.contains(part));
+                let is_expected_to_change = changed_here.is_some_and(|(_, keys)| keys.contains(key));
                 if new.as_ref() != Some(old) && !is_expected_to_change {
                     let new = new.as_deref().unwrap_or("its default");
                     differences.push(format!("{owner} has {key}={new}, and had {old}"));
@@ -255,10 +243,7 @@ mod tests {
     use super::*;
 
     fn make(end: Option<i64>, retention: Option<&str>, right: &str) -> ClusterInventory {
-        let configs = [
-            ("log.retention.hours".to_owned(), retention.map(str::to_owned)),
-            ("listeners".to_owned(), Some(format!("{end:?}"))),
-        ];
+        let configs = [("log.retention.hours".to_owned(), retention.map(str::to_owned))];
         ClusterInventory {
             configs: [("broker 1".to_owned(), configs.into())].into(),
             partitions: [("t-0".to_owned(), (vec![1], end))].into(),
@@ -271,18 +256,19 @@ mod tests {
     fn a_refusal_to_show_the_rights_is_a_difference_but_not_a_right() {
         let refused =
             ClusterInventory { refusals_of_rights: ["no authorizer".to_owned()].into(), ..Default::default() };
-        assert_eq!(ClusterInventory::default().list_differences(&refused), ["new: no authorizer"]);
+        assert_eq!(ClusterInventory::default().list_differences(&refused, &BTreeMap::new()), ["new: no authorizer"]);
         assert!(refused.summarize().contains(" 0 ACLs"), "{}", refused.summarize());
     }
 
-    /// Kafka shows `broker.id=-1` under both names.
     #[test]
-    fn an_id_that_zookeeper_has_generated_is_not_a_difference() {
-        let with_id = |id: &str| {
-            let configs = ["broker.id", "node.id"].map(|key| (key.to_owned(), Some(id.to_owned())));
-            ClusterInventory { configs: [("broker 1001".to_owned(), configs.into())].into(), ..Default::default() }
-        };
-        assert_eq!(with_id("-1").list_differences(&with_id("1001")), [""; 0]);
+    fn a_key_that_was_changed_on_purpose_is_no_difference_at_that_broker() {
+        let [before, now] = ["-1", "7"].map(|hours| make(None, Some(hours), "a"));
+        for (id, key, expected) in
+            [(1, "log.retention.hours", 0), (2, "log.retention.hours", 1), (1, "log.retention", 1)]
+        {
+            let changed = [(id, [key.to_owned()].into())].into();
+            assert_eq!(before.list_differences(&now, &changed).len(), expected, "{id} {key}");
+        }
     }
 
     #[test]
@@ -296,7 +282,7 @@ mod tests {
             (make(Some(5), Some("-1"), "b"), "gone: a; new: b"),
             (ClusterInventory::default(), "t-0 is missing; gone: a"),
         ] {
-            assert_eq!(before.list_differences(&now).join("; "), expected);
+            assert_eq!(before.list_differences(&now, &BTreeMap::new()).join("; "), expected);
         }
     }
 }

@@ -42,6 +42,10 @@ async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) ->
     if file == "anonymous" {
         lab.require("mv compose.yaml stack.yml; echo COMPOSE_FILE=stack.yml >.env").await?;
     }
+    if file == "named" {
+        let variables = "COMPOSE_FILE=stack.yml COMPOSE_PROJECT_NAME=shop COMPOSE_PROFILES=streaming";
+        lab.require(&format!("mv compose.yaml stack.yml; printf '%s\\n' {variables} >.env")).await?;
+    }
     lab.make_stores(services).await?;
     lab.require("docker compose up --detach").await?;
     let topic = format!(
@@ -55,19 +59,6 @@ async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) ->
         lab.require(&format!("{TOOL} kafka-run-class.sh zookeeper {right}")).await?;
     }
     count_messages(lab, "on ZooKeeper").await
-}
-
-/// Writes the line that the refusal gives, because `COMPOSE_FILE` lacks the override file.
-async fn follow_advice_on_files(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
-    let refusal = lab.attempt(&format!("{convert} --json")).await?;
-    let advice = refusal.object().to_string();
-    let line = advice.split('`').find(|part| part.starts_with("COMPOSE_FILE=")).unwrap_or_default();
-    lab.run.check(
-        "it refuses before the stop, and gives a line for .env",
-        refusal.was_refused() && !line.is_empty(),
-        &refusal,
-    );
-    lab.require(&shell_command!("echo {} >.env", line)).await.map(drop)
 }
 
 /// Follows both remedies for a log directory that the new container would not see.
@@ -102,9 +93,9 @@ async fn follow_advice_on_data(lab: &ContainerLab<'_>, convert: &str) -> Result<
     count_messages(lab, "at /data").await
 }
 
-/// The override file is the last write, so without it the folder is that of a conversion that was interrupted at its end.
+/// The compose file is the last write, so with the old one the folder is that of a conversion that was interrupted at its end.
 async fn resume_conversion(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
-    lab.require("mv compose.override.yaml first-override.yaml").await?;
+    lab.require("cp compose.yaml converted.yaml; cp original.yaml compose.yaml").await?;
     let refusal = lab.attempt(&format!("{convert} --dry-run")).await?;
     lab.run.check(
         "after an interruption, a dry run says that the brokers are stopped",
@@ -112,7 +103,28 @@ async fn resume_conversion(lab: &ContainerLab<'_>, convert: &str) -> Result<(), 
         refusal,
     );
     lab.require(convert).await?;
-    lab.require("cmp compose.override.yaml first-override.yaml").await.map(drop)
+    lab.require("cmp compose.yaml converted.yaml").await.map(drop)
+}
+
+/// A service that inherits from a broker's would get the new image too. Leaves the file as it was, and as `original.yaml`.
+async fn refuse_shared_edit(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
+    lab.require("cp compose.yaml original.yaml; sed -i 's/^configs:/  tools: {<<: *broker, profiles: [tools]}\\n&/' compose.yaml").await?;
+    let refusal = lab.attempt(convert).await?;
+    let is_named = refusal.read_screen().contains("services.tools.");
+    lab.run.check("an edit that would change another service is refused", !refusal.succeeded() && is_named, refusal);
+    lab.require("cp original.yaml compose.yaml").await.map(drop)
+}
+
+async fn undo_after_edit(lab: &ContainerLab<'_>) -> Result<(), Failure> {
+    let refusal = lab.attempt("echo '# mine' >>compose.yaml; zk2kraft compose --undo").await?;
+    let is_kept =
+        lab.attempt("grep '^# mine' compose.yaml && cmp original.yaml kraft/conversion/original.yaml").await?;
+    lab.run.check("`--undo` does not overwrite a later edit", !refusal.succeeded() && is_kept.succeeded(), refusal);
+    lab.require("cp converted.yaml compose.yaml").await?;
+    lab.require("zk2kraft compose --undo").await?;
+    let compared = lab.attempt("cmp original.yaml compose.yaml").await?;
+    lab.run.check("otherwise it puts the file back", compared.succeeded(), compared);
+    Ok(())
 }
 
 pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Result<(), Failure> {
@@ -122,17 +134,15 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
         return Err(Failure::failed("the guide does not have its three commands"));
     };
     start_cluster(&lab, file, services).await?;
-    if file == "anonymous" {
-        follow_advice_on_files(&lab, convert).await?;
-    }
     if file == "unmounted" {
         follow_advice_on_data(&lab, convert).await?;
     }
     if services.len() > 1 {
         lab.check_refusal(&convert.replace(" kafka2", ""), MessageCode::BrokerUnnamed.about(2)).await?;
+        refuse_shared_edit(&lab, convert).await?;
         lab.require(convert).await?;
         resume_conversion(&lab, convert).await?;
-        lab.require("zk2kraft compose --undo").await?;
+        undo_after_edit(&lab).await?;
         lab.require(start).await?;
         count_messages(&lab, "after --undo").await?;
     }
@@ -170,33 +180,26 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     Ok(())
 }
 
-/// The operator names the file with `--file`, and another project has its `compose.yaml` in the same folder.
+/// The operator names the file, the project and a profile, and another project has its `compose.yaml` in the same folder. The
+/// image names its log directory after the container, so a new container of it would start an empty broker.
 pub(super) async fn run_with_named_file(run: &ScenarioRun) -> Result<(), Failure> {
+    let usual_start = "docker compose -f stack.yml -p shop --profile streaming up --detach";
     let lab = ContainerLab::start(run, "").await?;
-    start_cluster(&lab, "anonymous", &["kafka1"]).await?;
+    start_cluster(&lab, "named", &["kafka1"]).await?;
     lab.require("mv .env saved; echo 'services: {other: {image: none}}' >compose.yaml").await?;
 
     let converted = lab.attempt(&format!("zk2kraft compose kafka1 --image {NEW_IMAGE} --yes --json")).await?;
     run.check("it converts at the first try", converted.succeeded(), &converted);
     let services = lab.read("docker compose config --services").await?;
     run.check("the other project is as it was", services == "other", services);
-    let start = converted.object()["start"].as_str().unwrap_or("false").to_owned();
-
-    run.step("the operator forgets the override file, so compose starts the old container again");
-    let forgetful = "docker compose --file stack.yml";
-    lab.require(&format!("{forgetful} up --detach")).await?;
-    let ended = lab.attempt(&format!("timeout 120 docker wait $({forgetful} ps --all --quiet kafka1)")).await?;
-    run.check("the old broker refuses the converted volume", ended.succeeded(), ended);
-    lab.require(&start).await?;
+    lab.require(converted.object()["start"].as_str().unwrap_or("false")).await?;
     let verified = lab.attempt("zk2kraft compose --verify --json").await?;
-    run.check("the cluster is as before", verified.succeeded(), &verified);
-    lab.wait_for(verified.object()["upgrade"].as_str().unwrap_or("false")).await?;
+    run.check("after the printed command the cluster is as before", verified.succeeded(), &verified);
 
-    // This image names its log directory after the container, so a new container starts an empty broker in the same volume.
-    run.step("the operator forgets it again, so compose creates a new container of the old image");
-    lab.require(&format!("{forgetful} up --detach")).await?;
-    lab.wait_for(&format!("{forgetful} logs kafka1 | grep 'KafkaServer id=.* started'")).await?;
-    lab.require(&start).await?;
+    run.step("the operator types the usual command");
+    lab.require(&format!("{usual_start} --force-recreate")).await?;
+    let image = lab.read("docker ps --filter name=shop-kafka1 --format '{{.Image}}'").await?;
+    run.check("it starts the new image", image == NEW_IMAGE, image);
     lab.require("mv saved .env").await?;
     count_messages(&lab, "afterwards").await
 }

@@ -370,11 +370,13 @@ async fn a_converted_project_can_be_verified_or_undone(copy: &FrozenCopy) {
     let file = "compose/kraft/conversion/conversion.json";
     let saved = SavedConversion::read(&copy.open(file)).unwrap().unwrap();
     assert_eq!(
-        (saved.project.render_command().to_string().as_str(), saved.project.override_file()),
-        ("docker compose", "compose.override.yaml")
+        (saved.start.as_str(), saved.name_files().as_str()),
+        ("docker compose up --detach", "compose.override.yaml")
     );
-    let understood = serde_json::to_value(&saved).unwrap();
+    let mut understood = serde_json::to_value(&saved).unwrap();
+    understood["override_text"] = understood["edits"][0]["converted"].clone();
     assert_fields_are_kept(&copy.read_json(file), &understood);
+    assert!(understood["changed_settings"]["1001"].as_array().unwrap().contains(&json!("authorizer.class.name")));
     assert_eq!(understood["export"][2], "--broker-dir=1001=/volumes/4/logs-ff05a443003d");
     assert_eq!(understood["before"]["partitions"], json!({"orders-0": [[1001], 0]}));
     assert_eq!(understood["override_text"], copy.read_text("compose/compose.override.yaml"));

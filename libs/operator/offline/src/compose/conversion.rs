@@ -1,10 +1,10 @@
 //! Stops the brokers, converts their volumes, and afterwards compares the cluster with what it was before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 use control_protocol::explain_store_error;
 use controller_engine::{ClusterInventory, read_client_security};
@@ -19,16 +19,16 @@ use metadata_core::message_code::MessageCode;
 use metadata_core::stored_format::{FormatVersion, UnreadableData};
 use preflight::{ZooKeeperSource, read_channel_security};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep};
 
-use super::override_file::{has_override, withdraw_override, write_override};
-use super::{ComposeProject, ConversionRequest, FOLDER, WORK_FOLDER};
+use super::file_edit::{FileEdit, FileState};
+use super::{ComposeProject, ConversionRequest, FOLDER, WORK_FOLDER, format_1};
 
 /// The file in [`WORK_FOLDER`] with the logins at ZooKeeper and at the brokers.
 pub(super) const ZOOKEEPER_FILE: &str = "logins.properties";
 const SAVED_FILE: &str = "conversion.json";
-const FORMAT: FormatVersion = FormatVersion(1);
+const FORMAT: FormatVersion = FormatVersion(2);
 
 /// How long the nodes may take to start.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
@@ -59,7 +59,11 @@ pub struct SavedConversion {
     /// The flags of `zk2kraft export` in that container.
     pub(super) export: Vec<String>,
     pub(super) addresses: BTreeMap<i32, BrokerAddress>,
-    pub(super) override_text: String,
+    pub(super) edits: Vec<FileEdit>,
+    /// The keys to which the conversion has given another value, by the broker's id.
+    pub(super) changed_settings: BTreeMap<i32, BTreeSet<String>>,
+    /// The command that starts the nodes.
+    pub start: String,
     /// The command that raises the features.
     pub(super) upgrade: String,
     /// The cluster as it was before the stop; `None` until the conversion is saved.
@@ -87,14 +91,12 @@ impl SavedConversion {
             format!("--volume={work}:{work}:ro"),
         ];
         Ok(Self {
+            start: project.render_start(),
             project,
             services: request.services.clone(),
             client_config: request.broker_client_config.clone(),
             container,
             export: vec![format!("--zookeeper-config={work}/{ZOOKEEPER_FILE}")],
-            override_text: format!(
-                "# Kafka in KRaft mode. A node's settings are in {FOLDER}/SERVICE/SERVICE.properties, and no longer in its variables.\nservices:\n"
-            ),
             ..Self::default()
         })
     }
@@ -129,28 +131,48 @@ impl SavedConversion {
                  volumes back with `zk2kraft export --combined --undo` (docs/reference/cli/export.md)",
             ))
         };
-        let saved: Option<Self> = FORMAT.parse_json_file(fs::read(path)).map_err(explain)?;
+        let fields: Option<Map<String, Value>> = FORMAT.parse_json_file(fs::read(path)).map_err(explain)?;
+        let Some(mut fields) = fields else { return Ok(None) };
+        // The parser's own words may quote a compose file.
+        let saved = format_1::upgrade(&mut fields).and_then(|()| serde_json::from_value::<Self>(fields.into()));
+        let saved = saved.map_err(|_| explain(UnreadableData::damaged("a field is missing, or has the wrong type")))?;
         // An empty cluster in its place would pass every comparison.
-        if saved.as_ref().is_some_and(|saved| saved.before.is_none()) {
+        if saved.before.is_none() {
             return Err(explain(UnreadableData::damaged("it lacks the cluster as it was before the stop")));
         }
-        Ok(saved)
+        Ok(Some(saved))
     }
 
     /// The saved conversion, if it was interrupted after it had stopped the brokers. `None` if the brokers are running
     /// again, because they may have changed, and must be read anew.
     ///
     /// # Errors
-    /// The saved conversion can't be read, or Docker can't be asked.
+    /// The saved conversion can't be read, or Docker can't be asked. Blocked: it was finished, and a new one would take its
+    /// place.
     pub async fn find_interrupted() -> Result<Option<Self>, Failure> {
         let Some(saved) = Self::read(&saved_file_path())? else { return Ok(None) };
-        let is_finished = has_override(saved.project.override_file());
-        if is_finished {
-            return Ok(None);
+        if saved.find_unchanged_file()?.is_none() {
+            return Err(Failure::blocked(format!("the conversion of {} is done already", saved.services.join(", ")))
+                .next(format!("go on with `{}`, and `zk2kraft compose --verify`", saved.start))
+                .next(format!("before you convert another cluster, delete the folder {WORK_FOLDER}")));
         }
 
         let running = saved.run_on_services(&["ps", "--quiet"]).await?;
         if running.is_empty() { Ok(Some(saved)) } else { Ok(None) }
+    }
+
+    /// The names of the compose files that it changes.
+    pub fn name_files(&self) -> String {
+        Vec::from_iter(self.edits.iter().map(|edit| edit.path.as_str())).join(", ")
+    }
+
+    fn find_unchanged_file(&self) -> Result<Option<&str>, Failure> {
+        for edit in &self.edits {
+            if !edit.read_state()?.has_change() {
+                return Ok(Some(&edit.path));
+            }
+        }
+        Ok(None)
     }
 
     async fn run_on_services(&self, words: &[&str]) -> Result<String, Failure> {
@@ -234,13 +256,18 @@ impl SavedConversion {
 
     /// Stops the brokers, and converts their volumes.
     ///
-    /// Kafka 4 must not start on volumes without a metadata log, so the override file comes last.
+    /// Kafka 4 must not start on volumes without a metadata log, so the compose files are changed last.
     ///
     /// # Errors
     /// `export` refuses, and then the brokers are started again; or something fails, and then this can be repeated.
     pub async fn convert(mut self, on_progress: &dyn Fn(&str)) -> Result<(), Failure> {
         let is_resumed = self.before.is_some();
         if !is_resumed {
+            // The question may have been on the screen for an hour.
+            for edit in &self.edits {
+                edit.require_applicable()
+                    .map_err(|failure| failure.why("no broker was stopped").next("run the same command again"))?;
+            }
             self.before = Some(self.take_inventory().await?);
             write_private(&saved_file_path(), &serde_json::to_vec(&FORMAT.stamp(&self)).map_err(Failure::from_error)?)
                 .map_err(Failure::unwritten(&saved_file_path()))?;
@@ -264,32 +291,39 @@ impl SavedConversion {
         self.run_export(&[]).await.map_err(|failure| {
             failure.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
         })?;
-        write_override(&self.project, &self.override_text)
+        for edit in &self.edits {
+            edit.apply().map_err(|failure| {
+                failure.next("the brokers are stopped: run `zk2kraft compose --undo`, start them, and begin again")
+            })?;
+        }
+        Ok(())
     }
 
-    /// Puts the volumes back as they were.
+    /// Puts the compose files and the volumes back as they were.
     ///
     /// # Errors
-    /// Kafka has started in KRaft mode, or a volume can't be written.
+    /// Kafka has started in KRaft mode, a compose file was edited since the conversion, or something can't be written.
     pub async fn undo(self) -> Result<(), Failure> {
-        // The override file is removed first. If the undo is then interrupted, compose starts the old release, which
-        // just refuses converted volumes. With the file, it could start the new release on volumes that have lost their
-        // metadata log.
-        let name = self.project.override_file();
-        let text = match fs::read(name) {
-            Ok(text) => Some(text),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            // It is put back if the undo is refused, so it must not be removed unread.
-            Err(error) => {
-                let failure = Failure::failed(format!("{name} can't be read")).because(&error);
-                return Err(failure.next("check its permissions, then run the same command again"));
+        for edit in &self.edits {
+            if edit.read_state()? == FileState::EditedConverted {
+                return Err(refuse_edited_file(edit)?);
             }
-        };
-        withdraw_override(&self.project).await?;
+        }
+
+        // The files come first. If the undo is then interrupted, compose starts the old release, which just refuses
+        // converted volumes. Otherwise it could start the new release on volumes that have lost their metadata log.
+        let mut taken_back = Vec::new();
+        for edit in &self.edits {
+            if edit.take_back()? {
+                taken_back.push(edit);
+            }
+        }
         if let Err(failure) = self.run_export(&["--undo"]).await {
             let is_untouched = failure.exit() == ExitStatus::Blocked;
-            if is_untouched && let Some(text) = text {
-                write_override(&self.project, text)?;
+            if is_untouched {
+                for edit in taken_back {
+                    edit.apply()?;
+                }
             }
             return Err(failure);
         }
@@ -306,16 +340,20 @@ impl SavedConversion {
     /// # Errors
     /// Divergent: something differs. Or the nodes don't answer in time.
     pub async fn verify(self, on_progress: &dyn Fn(&str)) -> Result<VerifiedConversion, Failure> {
-        let override_file = self.project.override_file();
-        if !has_override(override_file) {
-            return Err(Failure::blocked(format!("there is no {override_file}")).next("run `zk2kraft compose` again"));
+        if let Some(file) = self.find_unchanged_file()? {
+            return Err(Failure::blocked(format!("{file} lacks the change of the conversion"))
+                .next("run `zk2kraft compose` again"));
         }
 
         let before = self.before.clone().unwrap_or_default();
         let mut deadline = Instant::now() + STARTED_WITHIN;
         on_progress("comparing the cluster with what it was before the stop; the nodes get three minutes to start");
         loop {
-            let failure = match self.take_inventory().await.map(|current| before.list_differences(&current)) {
+            let failure = match self
+                .take_inventory()
+                .await
+                .map(|current| before.list_differences(&current, &self.changed_settings))
+            {
                 Ok(differences) if differences.is_empty() => break,
                 Ok(differences) => Failure::divergent("the cluster is not as it was").whys(differences).next(format!(
                     "keep ZooKeeper's volumes. Settings are in the folder {FOLDER}: correct them, and restart the nodes"
@@ -343,6 +381,16 @@ pub struct VerifiedConversion {
     pub upgrade: String,
 }
 
+/// Saves the file as it was, for the operator to compare with.
+fn refuse_edited_file(FileEdit { path, original, .. }: &FileEdit) -> Result<Failure, Failure> {
+    let copy = Path::new(WORK_FOLDER).join("original.yaml");
+    write_private(&copy, original.as_bytes()).map_err(Failure::unwritten(&copy))?;
+    Ok(Failure::blocked(format!("{path} was edited after the conversion, so nothing was put back")).next(format!(
+        "unless Kafka 4 has started, give the brokers' services their lines from {} again, then run the same command again",
+        copy.display()
+    )))
+}
+
 /// Whether `export` has refused because the session of a broker has not expired yet.
 fn is_any_broker_alive(refusal: &Failure) -> bool {
     let prefix = MessageCode::BrokerAlive.about("");
@@ -366,7 +414,7 @@ mod on_files {
         for (text, what) in [
             (intact[..40].to_owned(), "conversion.json is damaged"),
             (render(None).unwrap(), "conversion.json is damaged: it lacks the cluster"),
-            (intact.replace("\"version\":1", "\"version\":2"), "conversion.json was written by a newer zk2kraft"),
+            (intact.replace("\"version\":2", "\"version\":3"), "conversion.json was written by a newer zk2kraft"),
         ] {
             fs::write(&path, &text).unwrap();
             let failure = SavedConversion::read(&path).err().unwrap();

@@ -5,14 +5,16 @@
 //! - `conversion` stops them, runs `export --combined` on their volumes, and verifies the result.
 //! - `node` derives a node's settings, and is pure.
 //! - `project` calls compose in the same way as the operator does.
-//! - `override_file` makes compose use the new settings.
+//! - `service_change` edits the services in the text of the compose files, and `file_edit` writes that.
 
 mod conversion;
 mod docker;
+mod file_edit;
+mod format_1;
 mod node;
-mod override_file;
 mod preparation;
 mod project;
+mod service_change;
 
 pub use self::conversion::{SavedConversion, VerifiedConversion};
 pub use self::preparation::{ConversionRequest, prepare_conversion};

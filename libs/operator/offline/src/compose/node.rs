@@ -1,6 +1,8 @@
 //! Derives the settings of a combined node (broker and controller), beyond what `export` proposes. Nothing here does
 //! IO.
 
+use std::collections::BTreeSet;
+
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys::LISTENER_NAMES;
 use kafka_config::jaas::{self, LoginModule};
@@ -74,6 +76,19 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
     node
 }
 
+/// The keys that a node does not have as its broker did. Those that name a passing host count too, because the node's script fills
+/// in that of its next container.
+pub(super) fn list_changed_settings(
+    old: &Properties,
+    new: &Properties,
+    is_passing: impl Fn(&str) -> bool,
+) -> BTreeSet<String> {
+    let names_passing_host = |value: &str| value.split([':', '/', ',', ' ']).any(&is_passing);
+    let all = old.iter().chain(new.iter());
+    let changed = all.filter(|(key, value)| old.get(key) != new.get(key) || names_passing_host(value));
+    changed.map(|(key, _)| key.to_owned()).collect()
+}
+
 /// The settings with which Kafka's tools reach a node's controller.
 ///
 /// # Errors
@@ -96,6 +111,15 @@ pub(super) fn derive_admin_settings(node: &Properties) -> Result<Properties, Con
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_what_the_conversion_changes_counts_as_changed() {
+        let old = "broker.id=-1\ncontroller.quorum.voters=1@left-over:1\nssl.keystore.location=/mounted\nlisteners=A://172.18.0.3:9092";
+        let new = "node.id=7\ncontroller.quorum.voters=7@kafka:9093\nssl.keystore.location=/mounted\nlisteners=A://172.18.0.3:9092";
+        let [old, new] = [old, new].map(|text| Properties::parse(text).unwrap());
+        let changed = list_changed_settings(&old, &new, |host| host == "172.18.0.3");
+        assert_eq!(Vec::from_iter(changed), ["broker.id", "controller.quorum.voters", "listeners", "node.id"]);
+    }
 
     #[test]
     fn kafkas_tools_can_open_the_stores_of_the_controllers_listener() {

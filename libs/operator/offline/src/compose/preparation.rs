@@ -23,21 +23,18 @@ use launch::CONTAINER_FOLDER;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use preflight::{ZooKeeperSource, gather};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
 use super::docker::{ServiceContainer, SmokeTestContainer};
-use super::node::{QuorumLogin, derive_admin_settings, derive_node};
-use super::override_file::{has_override, require_override_is_read};
-use super::project::{ComposeProject, USUAL_OVERRIDE};
+use super::file_edit::plan_edits;
+use super::node::{QuorumLogin, derive_admin_settings, derive_node, list_changed_settings};
+use super::project::StartedProject;
+use super::service_change::{KeptVolume, ServiceChange};
 use super::{FOLDER, WORK_FOLDER};
 
 /// The first port that a controller may get.
 const FIRST_PORT: u16 = 9093;
-
-/// The files that compose reads by itself beside the main one. It takes only one of them.
-const OVERRIDE_FILES: [&str; 4] =
-    [USUAL_OVERRIDE, "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"];
 
 /// What to convert.
 #[derive(Debug, Clone)]
@@ -156,15 +153,6 @@ fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddr
     voters
 }
 
-/// An anonymous volume with a log directory. Compose would keep it only as long as its container, so the override file names it.
-struct KeptVolume {
-    /// The volume's name in the override file.
-    name: String,
-    /// The path at which the container mounts it.
-    path: String,
-    docker_name: String,
-}
-
 fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec<KeptVolume> {
     let log_dirs = broker.found.list_log_dirs();
     let mut kept = Vec::new();
@@ -175,6 +163,28 @@ fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec
         }
     }
     kept
+}
+
+fn describe_change(compose_broker: &ComposeBroker, image: &str) -> ServiceChange {
+    let [user, group] = compose_broker.broker.owner;
+    ServiceChange {
+        service: compose_broker.broker.name().to_owned(),
+        image: image.to_owned(),
+        user: format!("{user}:{group}"),
+        kept_volumes: list_kept_volumes(compose_broker),
+    }
+}
+
+fn show_change(change: &ServiceChange, declared: &Value, files: &str, on_progress: &dyn Fn(&str)) {
+    on_progress(&format!("the service {} changes, in {files}:", change.service));
+    for line in change.describe(declared) {
+        on_progress(&line);
+    }
+    for KeptVolume { name, path, .. } in &change.kept_volumes {
+        on_progress(&format!(
+            "  {name} is the anonymous volume at {path}; `docker volume prune` still deletes it while no container has it"
+        ));
+    }
 }
 
 /// The definition of the container that will replace the broker's. It lacks the anonymous volumes that are not kept, so
@@ -221,16 +231,7 @@ async fn require_usable_log_directories(
     show_and_refuse(&findings, on_progress)
 }
 
-/// Writes a node's folder, and returns its part of the override file.
-fn write_node(
-    broker: &ContainerBroker,
-    files: &ContainerFiles,
-    image: &str,
-    declared: &Value,
-    kept_volumes: &[KeptVolume],
-) -> Result<String, Failure> {
-    let name = broker.name();
-    let [user, group] = broker.owner;
+fn write_node_folder(name: &str, files: &ContainerFiles) -> Result<(), Failure> {
     let folder = Path::new(FOLDER).join(name);
     let admin = derive_admin_settings(&files.settings).map_err(Failure::from_error)?;
     write_for_container(&folder, "admin.properties", admin.text())?;
@@ -239,27 +240,7 @@ fn write_node(
     for (name, bytes) in &files.copies {
         write_for_container(&folder, name, bytes)?;
     }
-
-    let mut kept_mounts = String::new();
-    for volume in kept_volumes {
-        kept_mounts += &format!(", {}", json!(format!("{}:{}", volume.name, volume.path)));
-    }
-    let build = if declared["build"].is_null() { "" } else { "    build: !reset null\n" };
-    Ok(format!(
-        "  {name}:\n    image: {}\n{build}    user: \"{user}:{group}\"\n    entrypoint: [bash, {CONTAINER_FOLDER}/{name}.sh]\n    \
-         volumes: [\"./{FOLDER}/{name}:{CONTAINER_FOLDER}:ro\"{kept_mounts}]\n",
-        json!(image)
-    ))
-}
-
-fn require_no_override(project: &ComposeProject) -> Result<(), Failure> {
-    let named_override = [project.override_file()];
-    let names: &[&str] = if project.must_name_override() { &named_override } else { &OVERRIDE_FILES };
-    let Some(name) = names.iter().find(|name| has_override(name)) else { return Ok(()) };
-    let compose = project.with_override().render_command();
-    Err(Failure::blocked(format!("there is a {name} already"))
-        .next(format!("if `zk2kraft compose` has written it, go on with `{compose} up --detach`"))
-        .next("if it is yours, move its lines into your compose file, because compose reads only one such file"))
+    Ok(())
 }
 
 /// Reads the cluster, smoke-tests the new image, and writes the folder `kraft`. The brokers keep running unchanged.
@@ -271,12 +252,11 @@ pub async fn prepare_conversion(
     request: &ConversionRequest,
     on_progress: &dyn Fn(&str),
 ) -> Result<SavedConversion, Failure> {
-    let project = ComposeProject::find(request.services.first().map_or("", String::as_str)).await?;
-    require_no_override(&project)?;
-    require_override_is_read(&project).await?;
-    let override_file = project.override_file();
+    let started = StartedProject::find(request.services.first().map_or("", String::as_str)).await?;
+    let compose_config = started.spell_out(&started.files).read_config().await?;
+    let project = started.choose_call(&compose_config, &request.services).await;
 
-    let declared = &project.read_config().await?["services"];
+    let declared = &compose_config["services"];
     let read = async |service: &String| {
         let container = ServiceContainer::read(&project, service, &declared[service]).await?;
         let broker = ContainerBroker::read(project.reach_service(service)?).await?;
@@ -297,9 +277,7 @@ pub async fn prepare_conversion(
             first.broker.name(),
             other.broker.name()
         ))
-        .next(format!(
-            "convert one cluster at a time, and move the lines of {override_file} into your compose file in between"
-        )));
+        .next("convert one cluster at a time"));
     }
     require_usable_log_directories(&brokers, &request.accepted, on_progress).await?;
 
@@ -318,6 +296,8 @@ pub async fn prepare_conversion(
         Failure::blocked("ZooKeeper's metadata can't be copied").next("`zk2kraft check --zookeeper` says why")
     })?;
     saved.addresses = find_addresses(&brokers, &cluster, &listener)?;
+    let changes = Vec::from_iter(brokers.iter().map(|broker| describe_change(broker, &request.image)));
+    saved.edits = plan_edits(&started, &compose_config, &changes).await?;
     let voters = choose_voters(&brokers, &saved.addresses);
     let login = QuorumLogin { user: format!("node-{}", generate_digits(8)?), password: generate_digits(48)? };
 
@@ -326,18 +306,7 @@ pub async fn prepare_conversion(
     let image = TriedImage::inspect(smoke_test.reach()?, &request.image).await?;
     let mut facts = ClusterFacts { accepted: request.accepted.clone(), ..ClusterFacts::default() };
     facts.controllers.target = image.version.target();
-    let mut volume_lines = String::new();
     for compose_broker @ ComposeBroker { container, broker } in &brokers {
-        let kept_volumes = list_kept_volumes(compose_broker);
-        for KeptVolume { name, path, docker_name } in &kept_volumes {
-            on_progress(&format!(
-                "{path} of {} is an anonymous volume, which {override_file} will keep as {name}; \
-                 `docker volume prune` still deletes it while no container has it",
-                broker.name()
-            ));
-            volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(docker_name));
-        }
-
         let definition = describe_next_container(compose_broker);
         let id = broker.id;
         let config = broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id));
@@ -380,7 +349,11 @@ pub async fn prepare_conversion(
             on_progress(&line);
         }
 
-        saved.override_text += &write_node(broker, &files, &request.image, &declared[broker.name()], &kept_volumes)?;
+        write_node_folder(broker.name(), &files)?;
+        let is_passing = |host: &str| broker.is_passing_host(host, &definition);
+        saved
+            .changed_settings
+            .insert(id.0, list_changed_settings(broker.found.config.written(), &files.settings, is_passing));
         write_for_container(&work, &format!("{id}.properties"), config.written().clone().with("broker.id", id).text())?;
         saved.export.push(format!("--broker-config={}/{id}.properties", work.display()));
         for dir in broker.found.list_log_dirs() {
@@ -391,15 +364,15 @@ pub async fn prepare_conversion(
         }
     }
 
-    if !volume_lines.is_empty() {
-        saved.override_text += &format!("volumes:\n{volume_lines}");
+    for change in &changes {
+        show_change(change, &declared[&change.service], &saved.name_files(), on_progress);
     }
     saved.export.push(format!("--quorum-voters={voters}"));
     // The broker's variables are cleared, because otherwise the tool would try to bind the broker's ports, such as that
     // for JMX.
     saved.upgrade = format!(
         "{} exec -e JMX_PORT= -e KAFKA_JMX_OPTS= -e KAFKA_OPTS= {} {}/bin/kafka-features.sh --bootstrap-controller {} --command-config {CONTAINER_FOLDER}/admin.properties upgrade {} {}",
-        project.with_override().render_command(),
+        project.render_command(),
         first.broker.name(),
         image.release,
         voters.0.get(&first.broker.id).map_or("", String::as_str),
@@ -418,11 +391,6 @@ pub async fn prepare_conversion(
         findings.extend(check_controller_login(&facts));
     }
     show_and_refuse(&findings, on_progress)?;
-    if project.must_name_override() {
-        on_progress(&format!(
-            "you start these services with --file, so afterwards every command of yours must add `--file {override_file}`"
-        ));
-    }
     saved.try_program().await?;
     saved.take_inventory().await?;
     Ok(saved)

@@ -1,7 +1,8 @@
-//! The files of the brokers' compose project, and the calls of `docker compose` with them.
+//! How the brokers' compose project was started, and the calls of `docker compose` that reach it.
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Output;
 
 use deployment::machine::RemoteMachine;
@@ -13,107 +14,109 @@ use serde_json::Value;
 
 use super::docker::{attempt_docker, read_json, run_docker};
 
-/// The override file that compose reads by itself.
-pub(super) const USUAL_OVERRIDE: &str = "compose.override.yaml";
+/// A line for each container, which [`StartedProject::parse`] reads.
+const LABELS: &str = "--format={{.Label \"com.docker.compose.project\"}}\t{{.Label \"com.docker.compose.project.environment_file\"}}\t\
+    {{.Label \"com.docker.compose.project.config_files\"}}\t{{.Label \"com.docker.compose.project.working_dir\"}}";
 
-/// The override file for an operator who uses `--file`. It has another name, because compose would add the usual one to
-/// any other project in the same folder.
-const NAMED_OVERRIDE: &str = "compose.kraft.yaml";
+/// A project as the labels of a running container describe it. They don't show which of that the operator has typed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StartedProject {
+    name: String,
+    env_files: Vec<String>,
+    /// Its compose files, in their order.
+    pub(super) files: Vec<String>,
+}
 
-/// The files that compose looks for by itself. It takes the first that exists.
-const USUAL_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+impl StartedProject {
+    /// The project in the working directory in which this service runs.
+    ///
+    /// # Errors
+    /// Docker can't be asked, or there is not exactly one such project.
+    pub(super) async fn find(service: &str) -> Result<Self, Failure> {
+        let here = fs::canonicalize(".").map_err(Failure::from_error)?;
+        let is_here = |folder: &str| fs::canonicalize(folder).is_ok_and(|path| path == here);
+        let of_service = format!("--filter=label=com.docker.compose.service={service}");
+        let lines = run_docker(&["ps", &of_service, "--filter=label=com.docker.compose.oneoff=False", LABELS]).await?;
+        let mut found = BTreeSet::from_iter(lines.lines().filter_map(|line| Self::parse(line, is_here)));
 
-/// How the operator calls compose in the working directory.
+        if found.len() > 1 {
+            let names = Vec::from_iter(found.iter().map(|project| project.name.as_str())).join(", ");
+            let several = Failure::blocked(format!("the service {service} runs in several projects here: {names}"))
+                .next("choose one with the variable COMPOSE_PROJECT_NAME");
+            let usual = ComposeProject::default().read_config().await.unwrap_or_default();
+            let chosen = std::env::var("COMPOSE_PROJECT_NAME").ok().or(usual["name"].as_str().map(str::to_owned));
+            return found.into_iter().find(|project| Some(&project.name) == chosen.as_ref()).ok_or(several);
+        }
+        found.pop_first().ok_or_else(|| {
+            Failure::failed(format!("no container of the service {service} runs that was started for this folder"))
+                .next("start it as it is, and run this in the folder of its first compose file")
+        })
+    }
+
+    /// Returns `None` for a project of another folder.
+    fn parse(line: &str, is_here: impl Fn(&str) -> bool) -> Option<Self> {
+        let [name, env_files, files, folder] = Vec::from_iter(line.split('\t')).try_into().ok()?;
+        if !is_here(folder) {
+            return None;
+        }
+        let list = |paths: &str| {
+            let paths = paths.split(',').filter(|path| !path.is_empty()).map(Path::new);
+            Vec::from_iter(paths.map(|path| path.strip_prefix(folder).unwrap_or(path).display().to_string()))
+        };
+        Some(Self { name: name.to_owned(), env_files: list(env_files), files: list(files) })
+    }
+
+    fn name_flag(&self) -> String {
+        format!("--project-name={}", self.name)
+    }
+
+    /// The call that leaves nothing to compose's defaults, with `files` in place of the project's.
+    pub(super) fn spell_out(&self, files: &[String]) -> ComposeProject {
+        let mut flags = vec![self.name_flag(), "--project-directory=.".to_owned()];
+        flags.extend(self.env_files.iter().map(|file| format!("--env-file={file}")));
+        ComposeProject { files: files.to_vec(), flags }
+    }
+
+    /// The shortest call for which compose has this `config`, with the profiles that these services need.
+    pub(super) async fn choose_call(&self, config: &Value, services: &[String]) -> ComposeProject {
+        let mut chosen = self.spell_out(&self.files);
+        'search: for files in [Vec::new(), self.files.clone()] {
+            for flags in [Vec::new(), vec![self.name_flag()]] {
+                let shorter = ComposeProject { files: files.clone(), flags };
+                if shorter.read_config().await.is_ok_and(|read| read == *config) {
+                    chosen = shorter;
+                    break 'search;
+                }
+            }
+        }
+        let profiles = services.iter().filter_map(|service| config["services"][service]["profiles"][0].as_str());
+        chosen.flags.extend(BTreeSet::from_iter(profiles).iter().map(|profile| format!("--profile={profile}")));
+        chosen
+    }
+}
+
+/// How compose is called in the working directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ComposeProject {
-    /// The values of `--file`, without the override file. It is empty if compose finds the files by itself.
-    files: Vec<String>,
-}
-
-/// The value of a variable of compose, such as `COMPOSE_FILE`.
-pub(super) async fn read_variable(name: &str) -> Option<String> {
-    let variables = match run_docker(&["compose", "config", "--environment"]).await {
-        Ok(printed) => printed,
-        // This command fails with older releases of compose, and with any release that finds no compose file.
-        Err(_) => match std::env::var(name) {
-            Ok(value) => return Some(value),
-            Err(_) => fs::read_to_string(".env").ok()?,
-        },
-    };
-    let value = variables.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='))?;
-    Some(value.trim_matches(['"', '\'']).to_owned())
-}
-
-/// The files from which the running container of this service was started. There are none if the working directory has no such container.
-async fn list_started_files(service: &str) -> Result<Vec<String>, Failure> {
-    let here = std::env::current_dir().map_err(Failure::from_error)?;
-    let labels = run_docker(&[
-        "ps",
-        &format!("--filter=label=com.docker.compose.project.working_dir={}", here.display()),
-        &format!("--filter=label=com.docker.compose.service={service}"),
-        "--format={{.Label \"com.docker.compose.project.config_files\"}}",
-    ])
-    .await?;
-    let mut files = Vec::new();
-    for path in labels.lines().take(1).flat_map(|line| line.split(',')).map(Path::new) {
-        files.push(path.strip_prefix(&here).unwrap_or(path).display().to_string());
-    }
-    Ok(files)
+    /// The values of `--file`. It is empty if compose finds the files by itself.
+    pub(super) files: Vec<String>,
+    #[serde(default)]
+    flags: Vec<String>,
 }
 
 impl ComposeProject {
-    /// The project of this service, as it was started.
-    ///
-    /// # Errors
-    /// Docker can't be asked.
-    pub(super) async fn find(service: &str) -> Result<Self, Failure> {
-        let started = list_started_files(service).await?;
-        let usual_file = USUAL_FILES.into_iter().find(|file| Path::new(file).exists());
-        let default_files = read_variable("COMPOSE_FILE").await.or(usual_file.map(str::to_owned));
-        let resolve = |file: &str| fs::canonicalize(file).unwrap_or_else(|_| PathBuf::from(file));
-        Ok(Self::of(started, &default_files.unwrap_or_default(), resolve))
-    }
-
-    /// The project that was started from the files `started`. It needs no `--file` if compose finds all of them by
-    /// itself. `default_files` lists the files that compose finds, in the format of `COMPOSE_FILE`. `resolve` returns a
-    /// file's full path, because files in different folders often have the same name.
-    fn of(mut started: Vec<String>, default_files: &str, resolve: impl Fn(&str) -> PathBuf) -> Self {
-        started.retain(|file| file != USUAL_OVERRIDE && file != NAMED_OVERRIDE);
-        // The separator is a colon, unless `COMPOSE_PATH_SEPARATOR` chooses another.
-        let default_paths = Vec::from_iter(default_files.split([':', ',', ';']).map(&resolve));
-        if started.iter().all(|file| default_paths.contains(&resolve(file))) {
-            return Self::default();
-        }
-        Self { files: started }
-    }
-
-    /// The name of the file that makes compose start the nodes in KRaft mode.
-    pub fn override_file(&self) -> &'static str {
-        if self.files.is_empty() { USUAL_OVERRIDE } else { NAMED_OVERRIDE }
-    }
-
-    /// Whether the operator must add the override file to each command, with `--file`.
-    pub fn must_name_override(&self) -> bool {
-        !self.files.is_empty()
-    }
-
-    /// The project once it has the override file.
-    #[must_use]
-    pub fn with_override(&self) -> Self {
-        let mut files = self.files.clone();
-        if self.must_name_override() {
-            files.push(NAMED_OVERRIDE.to_owned());
-        }
-        Self { files }
-    }
-
     /// The beginning of each command, such as `docker compose --file kafka.yml`.
     pub fn render_command(&self) -> ShellCommand {
-        let mut command = shell_command!("docker compose");
-        for file in &self.files {
-            command += shell_command!(" --file {}", file);
+        let mut command = shell_command!("docker");
+        for word in self.list_docker_arguments(&[]) {
+            command += shell_command!(" {}", word);
         }
         command
+    }
+
+    /// The command that starts the project.
+    pub fn render_start(&self) -> String {
+        format!("{} up --detach", self.render_command())
     }
 
     fn list_docker_arguments<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {
@@ -121,6 +124,7 @@ impl ComposeProject {
         for file in &self.files {
             words.extend(["--file", file]);
         }
+        words.extend(self.flags.iter().map(String::as_str));
         words.extend(arguments);
         words
     }
@@ -133,9 +137,9 @@ impl ComposeProject {
         run_docker(&self.list_docker_arguments(arguments)).await
     }
 
-    /// The project's merged configuration, with its variables filled in.
+    /// The project's merged configuration, with its variables filled in, and with the services of all profiles.
     pub(super) async fn read_config(&self) -> Result<Value, Failure> {
-        read_json(&self.list_docker_arguments(&["config", "--format=json"])).await
+        read_json(&self.list_docker_arguments(&["--profile=*", "config", "--format=json"])).await
     }
 
     pub(super) fn reach_service(&self, service: &str) -> Result<RemoteMachine, Failure> {
@@ -148,26 +152,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_named_only_if_compose_would_not_read_them_by_itself() {
-        for (started, default_files, start) in [
-            ("compose.yaml compose.override.yaml", "compose.yaml", "docker compose"),
-            ("a.yml stacks/b.yml", "./a.yml:stacks/b.yml:compose.override.yaml", "docker compose"),
-            ("a.yml", "compose.yaml", "docker compose --file a.yml --file compose.kraft.yaml"),
-            ("a.yml", "/here/a.yml", "docker compose"),
-            (
-                "compose.yaml prod/compose.yaml",
-                "compose.yaml",
-                "docker compose --file compose.yaml --file prod/compose.yaml --file compose.kraft.yaml",
-            ),
-            (
-                "a.yml b.yml compose.kraft.yaml",
-                "",
-                "docker compose --file a.yml --file b.yml --file compose.kraft.yaml",
-            ),
-        ] {
-            let started = started.split(' ').map(str::to_owned).collect();
-            let project = ComposeProject::of(started, default_files, |file| Path::new("/here").join(file));
-            assert_eq!(&*project.with_override().render_command(), start);
-        }
+    fn the_labels_give_a_call_that_needs_no_default() {
+        let call = |line: &str| {
+            let project = StartedProject::parse(line, |folder| folder == "/here")?;
+            Some(project.spell_out(&project.files).render_command().to_string())
+        };
+        assert_eq!(
+            call("shop\t\t/here/a.yml,/other/my b.yml\t/here").unwrap(),
+            "docker compose --file a.yml --file '/other/my b.yml' --project-name=shop --project-directory=."
+        );
+        assert!(call("shop\t/here/test.env\t/here/a.yml\t/here").unwrap().ends_with(" --env-file=test.env"));
+        assert_eq!(call("shop\t\t/there/a.yml\t/there"), None);
     }
 }
